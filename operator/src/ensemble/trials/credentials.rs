@@ -9,8 +9,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber};
+use tracing::{Dispatch, Event, Metadata, Subscriber};
 
 use super::api::client;
 use super::cluster::Cluster;
@@ -144,19 +145,23 @@ async fn an_operator_that_works_keeps_its_key_beside_the_one_that_it_makes() {
     assert!(refused.to_string().contains("in its field \"key\""));
 }
 
-/// Hears all that is logged down to the level debug.
-#[derive(Clone, Default)]
-struct Ear(Arc<Mutex<String>>);
+/// Records all that is logged down to a level.
+#[derive(Clone)]
+struct Recorder(Arc<Mutex<String>>, LevelFilter);
 
-impl Visit for Ear {
+impl Visit for Recorder {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         writeln!(self.0.lock().unwrap(), "{field}={value:?}").unwrap();
     }
 }
 
-impl Subscriber for Ear {
+impl Subscriber for Recorder {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::DEBUG
+        *metadata.level() <= self.1
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(self.1)
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
@@ -181,8 +186,15 @@ impl Subscriber for Ear {
 
 #[tokio::test]
 async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
-    let ear = Ear::default();
-    let hears = tracing::subscriber::set_default(ear.clone());
+    // While a process has only one subscriber, the first thread that reaches a log statement decides for all
+    // threads whether it is enabled, and other tests have no subscriber. With two, both are asked.
+    let _second = Dispatch::new(Recorder(Arc::default(), LevelFilter::OFF));
+    let recorder = Recorder(Arc::default(), LevelFilter::DEBUG);
+    let recording = tracing::subscriber::set_default(recorder.clone());
+    let statement = || tracing::info!("reached by another thread first");
+    std::thread::spawn(statement).join().unwrap();
+    statement();
+    assert!(recorder.0.lock().unwrap().contains("another thread"));
     let mut cluster = prepare().await;
     rotate(&mut cluster, 1);
     let world = World::new(cluster);
@@ -196,9 +208,9 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
         .wishes
         .push_back(|spec| spec["voters"]["replicas"] = json!(1));
     tell(&world, |_| Vec::new()).await.unwrap();
-    drop(hears);
+    drop(recording);
     let cluster = world.cluster();
-    let log = ear.0.lock().unwrap().clone();
+    let log = recorder.0.lock().unwrap().clone();
     assert!(log.contains("condition changed"), "{log}");
     let status = cluster.ensemble()["status"].to_string();
     let events = cluster.witness.story.join("\n");
