@@ -29,4 +29,5 @@ pub mod text;
 pub mod transfer;
 pub mod tree;
 pub mod view;
+mod wait;
 pub mod zk;

@@ -9,7 +9,6 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use quorate_operator::crd::{Recovery, ZkEnsemble, condition_type};
 use quorate_operator::ensemble::recovery::{RECOVER_ANNOTATION, Request, parse_zxid};
-use tokio::time::{Instant, sleep};
 
 use self::left::survey;
 use crate::arguments::Recover;
@@ -19,9 +18,7 @@ use crate::forward;
 use crate::status::look;
 use crate::text::clean;
 use crate::view::{Answer, assemble};
-
-/// Between two looks.
-const PACE: Duration = Duration::from_secs(1);
+use crate::wait::Wait;
 
 /// Shows what is left, and asks the operator to continue from it after a deliberate yes; returns the exit code.
 ///
@@ -91,8 +88,7 @@ async fn follow(
     request: &str,
     within: Duration,
 ) -> Result<u8, Failure> {
-    let began = Instant::now();
-    let mut told = String::new();
+    let mut wait = Wait::new(name, within);
     loop {
         let object = cluster.ensemble(name).await?;
         let state = match progress(&object, request) {
@@ -108,18 +104,7 @@ async fn follow(
             }
             Progress::Goes(state) => state,
         };
-        if state != told {
-            anstream::println!("{state}");
-            told.clone_from(&state);
-        }
-        if began.elapsed() >= within {
-            return Err(Failure::Late {
-                seconds: within.as_secs(),
-                state,
-                name: name.to_owned(),
-            });
-        }
-        sleep(PACE).await;
+        wait.pending(state).await?;
     }
 }
 

@@ -7,16 +7,13 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use quorate_operator::crd::{ZkEnsemble, condition_type};
 use quorate_operator::ensemble::validate::RESTARTED_AT_ANNOTATION;
-use tokio::time::{Instant, sleep};
 
 use crate::arguments::Restart;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::pods;
 use crate::text::clean;
-
-/// Between two looks.
-const PACE: Duration = Duration::from_secs(2);
+use crate::wait::Wait;
 
 /// Asks for the restarts; returns the exit code.
 ///
@@ -39,8 +36,7 @@ pub async fn run(cluster: &Cluster, asked: &Restart) -> Result<u8, Failure> {
 }
 
 async fn follow(cluster: &Cluster, name: &str, within: Duration) -> Result<(), Failure> {
-    let began = Instant::now();
-    let mut told = String::new();
+    let mut wait = Wait::new(name, within);
     loop {
         let object = cluster.ensemble(name).await?;
         let pods = cluster.pods(&cluster.namespace, name).await?;
@@ -51,18 +47,7 @@ async fn follow(cluster: &Cluster, name: &str, within: Duration) -> Result<(), F
             }
             Progress::Goes(state) => state,
         };
-        if state != told {
-            anstream::println!("{state}");
-            told.clone_from(&state);
-        }
-        if began.elapsed() >= within {
-            return Err(Failure::Late {
-                seconds: within.as_secs(),
-                state,
-                name: name.to_owned(),
-            });
-        }
-        sleep(PACE).await;
+        wait.pending(state).await?;
     }
 }
 
