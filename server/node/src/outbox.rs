@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
+use tokio::task::spawn_blocking;
 use tokio::time::{Duration, Instant, timeout};
 
 /// From this size on a piece is queued by reference and not copied.
@@ -20,6 +21,9 @@ const COPY_MAX_BYTES: usize = 16 * 1024;
 /// Small pieces are put together up to about this size, so that memory is free again as they are written, and no
 /// buffer is so large that the allocator would fetch it from the system each time.
 const CHUNK_BYTES: usize = 32 * 1024;
+
+/// Pieces of a stream that may wait for the socket.
+const PIECES_AHEAD: usize = 4;
 
 /// How far a queue may be off what the sum of all has of it, bytes: readers that keep up never touch the sum,
 /// which all threads share.
@@ -168,7 +172,7 @@ impl Outbox {
         Ok(())
     }
 
-    /// Adds a stream of bytes, each piece of which is asked for when the one before is written.
+    /// Adds a stream of bytes, whose pieces are made as fast as the socket takes them.
     pub fn push_stream(&self, pieces: impl Iterator<Item = Bytes> + Send + 'static) {
         let mut state = self.lock();
         state.cut_tail();
@@ -242,9 +246,7 @@ impl Outbox {
                             bytes.len()
                         }
                         Chunk::Stream(pieces) => {
-                            for piece in pieces {
-                                socket.write_all(&piece).await?;
-                            }
+                            write_stream(pieces, socket).await?;
                             0
                         }
                     };
@@ -315,6 +317,23 @@ impl Outbox {
             }
         }
     }
+}
+
+/// Makes the pieces on another thread: this one also serves clients, and a socket that always has room never makes
+/// it pause.
+async fn write_stream<W: AsyncWrite + Unpin>(
+    mut pieces: Box<dyn Iterator<Item = Bytes> + Send>,
+    socket: &mut W,
+) -> std::io::Result<()> {
+    let (sender, mut made) = mpsc::channel(PIECES_AHEAD);
+    // Ends early when the connection is gone.
+    let making = spawn_blocking(move || pieces.all(|piece| sender.blocking_send(piece).is_ok()));
+    while let Some(piece) = made.recv().await {
+        socket.write_all(&piece).await?;
+        tokio::task::yield_now().await;
+    }
+    making.await?;
+    Ok(())
 }
 
 impl Drop for Outbox {

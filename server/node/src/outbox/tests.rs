@@ -114,3 +114,30 @@ fn small_replies_that_are_taken_at_once_never_touch_the_sum() {
     let off = (101 * 504) - unread.bytes.load(Relaxed);
     assert!(off <= UNSUMMED_MAX_BYTES as u64, "{off}");
 }
+
+#[tokio::test]
+async fn a_stream_keeps_its_place_and_is_not_made_on_the_thread_of_the_sockets() {
+    let outbox = Outbox::new(1 << 20);
+    let sockets = std::thread::current().id();
+    outbox.push(Bytes::from_static(b"<")).unwrap();
+    outbox.push_stream((b'0'..=b'9').map(move |digit| {
+        assert_ne!(std::thread::current().id(), sockets);
+        Bytes::from(vec![digit])
+    }));
+    outbox.push(Bytes::from_static(b">")).unwrap();
+    outbox.finish("done");
+    let mut sink = Vec::new();
+    outbox.drain_to(&mut sink).await.unwrap();
+    assert_eq!(sink, b"<0123456789>");
+}
+
+#[tokio::test]
+async fn a_stream_is_dropped_when_its_connection_breaks() {
+    let outbox = Outbox::new(1 << 20);
+    let (alive, mut dropped) = mpsc::channel::<()>(1);
+    outbox.push_stream(std::iter::repeat(alive).map(|_| frame(100)));
+    let (mut near, far) = tokio::io::duplex(1000);
+    drop(far);
+    assert!(outbox.drain_to(&mut near).await.is_err());
+    assert_eq!(timeout(DRAIN_MAX, dropped.recv()).await, Ok(None));
+}
