@@ -32,6 +32,8 @@ pub enum Scenario {
     Trickle,
     /// From the start of the processes until the last node of their data directories is served.
     Start,
+    /// setData at the leader while a new follower gets a snapshot; then the leader is killed.
+    Failover,
     /// One client with one request at a time: at the leader and through a follower.
     Latency,
     /// Memory of sessions that do nothing.
@@ -69,10 +71,10 @@ pub struct Options {
     /// Turns of each kind of server; what is shown is the median.
     #[arg(long, default_value_t = 2)]
     pub rounds: usize,
-    /// Seconds of each measurement [default: 5, steady: 30].
+    /// Seconds of each measurement [default: 5, failover: 10, steady: 30].
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Numbers of clients [default: 1,10,100; flood, steady: 10, idle: 5000, watch: 1000].
+    /// Numbers of clients [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
     /// Requests that each client has under way [default: 1, flood: 50].
@@ -81,8 +83,8 @@ pub struct Options {
     /// Requests per second, whether they are answered or not [default: as many as are answered, steady: 1000].
     #[arg(long)]
     pub rate: Option<u64>,
-    /// Nodes of the tree; more with commas for steady, flood, trickle and start [default: 10000, steady, flood,
-    /// start: 1000000, trickle: 50000].
+    /// Nodes of the tree; more with commas for steady, flood, trickle, start and failover [default: 10000, steady,
+    /// flood, start, failover: 1000000, trickle: 50000].
     #[arg(long, value_delimiter = ',')]
     pub nodes: Vec<u64>,
     /// Bytes of data in each node.
@@ -118,8 +120,11 @@ impl Options {
     /// Refuses what nobody can measure.
     ///
     /// # Errors
-    /// When a number is zero that has to be something.
+    /// When a number is too small.
     pub fn check(&self) -> Result<()> {
+        if self.scenarios.contains(&Scenario::Failover) && self.servers.iter().any(|n| *n < 3) {
+            bail!("failover needs at least three servers; add --servers 3");
+        }
         let zeros = [
             ("--servers", self.servers.contains(&0)),
             ("--rounds", self.rounds == 0),

@@ -125,7 +125,11 @@ mod tests {
                 | Request::Delete { .. }
                 | Request::Ping) => panic!("{request:?}"),
             };
-            assert!([&b"/bench/0/0"[..], b"/bench/1/0", b"/bench/2/0"].contains(&&*path));
+            assert!(
+                [b"/bench/0/0_", b"/bench/1/0_", b"/bench/2/0_"]
+                    .iter()
+                    .any(|node| path.starts_with(*node))
+            );
             writes += u32::from(write);
         }
         assert_eq!(writes, 100);
@@ -134,8 +138,10 @@ mod tests {
     #[test]
     fn new_nodes_come_behind_the_tree_and_own_ones_come_and_go() {
         let mut traffic = Traffic::new(Job::Create, 1_000, 5);
-        for expected in [&b"/bench/0/1"[..], b"/bench/1/1"] {
-            assert!(matches!(traffic.next(0), Request::Create { path, .. } if path == expected));
+        for expected in [b"/bench/0/1_", b"/bench/1/1_"] {
+            assert!(
+                matches!(traffic.next(0), Request::Create { path, .. } if path.starts_with(expected))
+            );
         }
         traffic.job = Job::Churn;
         assert!(matches!(traffic.next(1), Request::Create { .. }));

@@ -33,7 +33,11 @@ const HEADER: [u8; 16] = [
     b'Z', b'K', b'S', b'N', 0, 0, 0, 2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
 ];
 
-/// Writes the path of a node: `/bench/PARENT/NUMBER`.
+/// Length of the path of each node.
+const PATH_LEN: usize = 60;
+
+/// Writes the path of a node: `/bench/PARENT/NUMBER___`. The padding is at the end, where siblings cannot share it
+/// as a prefix.
 pub fn path(node: u64, out: &mut Vec<u8>) {
     out.clear();
     out.extend_from_slice(ROOT.as_bytes());
@@ -41,6 +45,14 @@ pub fn path(node: u64, out: &mut Vec<u8>) {
     digits(node % PARENTS, out);
     out.push(b'/');
     digits(node / PARENTS, out);
+    out.resize(PATH_LEN, b'_');
+}
+
+/// The path of the last node of a tree of this size.
+pub(super) fn last_path(nodes: u64) -> Result<String> {
+    let mut out = Vec::new();
+    path(nodes.saturating_sub(1), &mut out);
+    Ok(String::from_utf8(out)?)
 }
 
 /// Writes a number; `write!` takes ten times as long.
@@ -220,7 +232,7 @@ mod tests {
             }
         }
         assert_eq!(paths.len(), 4 + 1 + 1_000 + 2_500);
-        assert!(paths.contains(&"/bench/499/2".to_owned()));
+        assert!(paths.contains(&format!("{:_<60}", "/bench/499/2")));
         let (before, seal) = file.split_at(file.len() - 13);
         let mut adler = Adler32::new();
         adler.write(before);

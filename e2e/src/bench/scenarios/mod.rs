@@ -1,5 +1,6 @@
 //! What is measured, one file for each kind of story.
 
+pub mod failover;
 pub mod growth;
 pub mod latency;
 pub mod rates;
@@ -30,6 +31,7 @@ pub fn run(turn: &mut Turn<'_>, scenario: Scenario) -> Result<Vec<Outcome>> {
         Scenario::Flood => growth::run(turn, &growth::FLOOD),
         Scenario::Trickle => growth::run(turn, &growth::TRICKLE),
         Scenario::Start => start::run(turn),
+        Scenario::Failover => failover::run(turn),
         Scenario::Latency => latency::run(turn),
         Scenario::Idle => sessions::run(turn),
         Scenario::Watch => watch::run(turn),

@@ -34,9 +34,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         for server in &mut fleet.ensemble.servers {
             server.kill()?;
         }
-        let mut path = Vec::new();
-        tree::path(nodes.saturating_sub(1), &mut path);
-        let path = String::from_utf8(path)?;
+        let path = tree::last_path(nodes)?;
         let limit = Duration::from_secs(options.limit);
         let began = Instant::now();
         fleet.ensemble.start_all()?;
