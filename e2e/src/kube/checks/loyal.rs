@@ -23,9 +23,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two requests of one client.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A connection may break before it is seen that its pod is being stopped: how long before.
-const SEEN_LATE: Duration = Duration::from_secs(2);
-
 /// What became of one connection.
 #[derive(Debug, Clone)]
 struct Broken {
@@ -50,8 +47,8 @@ pub(super) struct Loyal {
     record: Arc<Mutex<Record>>,
     elsewhere: SocketAddr,
     workers: BTreeMap<String, JoinHandle<()>>,
-    /// When a pod was first seen to be stopped, or gone.
-    stopped: BTreeMap<String, Instant>,
+    /// The last moment at which each pod was certainly not being deleted.
+    running_at: BTreeMap<String, Instant>,
 }
 
 impl Loyal {
@@ -62,21 +59,23 @@ impl Loyal {
             record: Arc::default(),
             elsewhere,
             workers: BTreeMap::new(),
-            stopped: BTreeMap::new(),
+            running_at: BTreeMap::new(),
         }
     }
 
-    /// Looks at the pods: connects to those that are ready and new, and notes those that stop.
-    pub(super) fn look(&mut self, pods: &[Value]) {
-        let now = Instant::now();
+    /// Lists the pods: connects to those that are ready and new, and notes those that still run.
+    pub(super) fn look(&mut self, bench: &Bench<'_>) -> Result<Vec<Value>> {
+        // Taken before the request: the answer is at least this new, however long it takes.
+        let asked = Instant::now();
+        let pods = bench.zke.pods()?;
         let there: Vec<String> = pods
             .iter()
             .filter(|pod| pod.pointer("/metadata/deletionTimestamp").is_none())
             .filter_map(uid)
             .map(str::to_owned)
             .collect();
-        for uid in self.workers.keys().filter(|uid| !there.contains(uid)) {
-            self.stopped.entry(uid.clone()).or_insert(now);
+        for uid in &there {
+            self.running_at.insert(uid.clone(), asked);
         }
         for pod in pods.iter().filter(|pod| super::restarts::is_ready(pod)) {
             let (Some(uid), Ok(address)) =
@@ -91,16 +90,17 @@ impl Loyal {
                 self.workers.insert(uid, std::thread::spawn(work));
             }
         }
+        Ok(pods)
     }
 
     /// What clients noticed that they should not have: a connection that broke before its pod was
     /// stopped, or a session that ended.
     pub(super) fn noticed(&self) -> Vec<String> {
         let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
-        let early = record.broken.iter().filter(|(uid, broken)| {
-            let stopped = self.stopped.get(*uid);
-            stopped.is_none_or(|at| broken.at + SEEN_LATE < *at)
-        });
+        let early = record
+            .broken
+            .iter()
+            .filter(|(uid, broken)| self.running_at.get(*uid).is_some_and(|at| broken.at < *at));
         early
             .map(|(_, broken)| format!("{}: {}", broken.pod, broken.why))
             .chain(record.expired.iter().cloned())
@@ -118,11 +118,6 @@ impl Loyal {
         let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(record.operations)
     }
-}
-
-/// The pods of the ensemble.
-pub(super) fn pods(bench: &Bench<'_>) -> Result<Vec<Value>, String> {
-    bench.zke.pods().map_err(|error| error.to_string())
 }
 
 fn work(

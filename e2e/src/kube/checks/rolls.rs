@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::loyal::{self, Loyal};
+use super::loyal::Loyal;
 use super::observers::{Zones, role, with_observers, zones};
 use super::refusals::set;
 use super::restarts::is_ready;
@@ -95,8 +95,7 @@ fn one(
     wanted: &mut Value,
     round: u32,
 ) -> Result<Duration> {
-    loyal.look(&bench.zke.pods()?);
-    let before = uids(&bench.zke.pods()?);
+    let before = uids(&loyal.look(bench)?);
     let epoch = epoch(bench)?;
     let began = Instant::now();
     match round % 3 {
@@ -126,8 +125,7 @@ fn one(
     }
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
-        let pods = loyal::pods(bench)?;
-        loyal.look(&pods);
+        let pods = loyal.look(bench).map_err(|error| error.to_string())?;
         let voters = |pod: &&Value| role(pod) == Some("voter");
         let ready = pods
             .iter()
@@ -149,7 +147,7 @@ fn one(
             .ok_or(format!("{left} to go, {away} away"))
     })?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    loyal.look(&bench.zke.pods()?);
+    loyal.look(bench)?;
     let gap = load.longest_gap_since(began);
     ensure!(
         most_away <= 1,
