@@ -12,6 +12,11 @@ export QUORATE_OPERATOR_BIN := target / static_target / "release" / "quorate-ope
 export QUORATE_PLUGIN_BIN := target / "debug" / "kubectl-quorate"
 e2e := target / "debug" / "quorate-e2e"
 
+# Cargo compiles dependencies anew for each selection of packages, and again for tests. These two always select the
+# whole workspace and a test, so that all jobs share one build.
+test := "cargo test --workspace --no-fail-fast"
+build := "cargo build --workspace --test monitoring"
+
 # List the jobs.
 default:
     @just --list
@@ -20,7 +25,7 @@ default:
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
-    cargo clippy -p quorate-operator --features failpoints -- -D warnings
+    cargo clippy --workspace --all-targets --features quorate-operator/failpoints -- -D warnings
 
 # Fix formatting and generated files.
 fix:
@@ -29,8 +34,8 @@ fix:
 
 # Run the unit tests and the tests of each crate; FILTER selects.
 unit filter="":
-    cargo test --workspace --exclude quorate-e2e {{ filter }}
-    cargo test -p quorate-e2e --lib --bins {{ filter }}
+    {{ test }} --lib --bins --test it --test pinned {{ filter }}
+    {{ test }} --doc {{ filter }}
 
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
 sim seeds="1000":
@@ -40,7 +45,7 @@ sim seeds="1000":
 
 # Run the random tests of the operator's planner on a simulated cluster.
 walks walks="100000":
-    QUORATE_WALKS={{ walks }} cargo test -p quorate-operator --lib plan::walks
+    QUORATE_WALKS={{ walks }} {{ test }} --lib plan::walks
 
 # Replay one seed of the simulator with its trace: just replay 8731 --servers 3
 replay seed *args:
@@ -60,11 +65,11 @@ failpoints: && binaries
 
 # Build quorate-e2e, the tool for tests with clusters, clients and faults.
 harness:
-    cargo build -p quorate-e2e --bins
+    {{ build }} --bin quorate-e2e --bin quorate-e2e-client
 
 # Build the plugin of kubectl; put it on your PATH.
 plugin:
-    cargo build -p kubectl-quorate
+    {{ build }} --bin kubectl-quorate
 
 # Build the plugin as a static binary with its checksum, for machines without Rust.
 plugin-binary: harness
@@ -73,7 +78,7 @@ plugin-binary: harness
 
 # Test with real clients, Apache's servers and faults, on loopback.
 interop filter="": binaries
-    cargo test -p quorate-e2e --test it -- --nocapture --test-threads 4 {{ filter }}
+    {{ test }} --test interop -- --nocapture --test-threads 4 {{ filter }}
 
 # Fuzz each decoder (or only TARGETS) for SECONDS each.
 fuzz seconds="600" *targets="":
@@ -100,7 +105,7 @@ rendered: harness
 
 # Test the chart, its alerts and dashboards with Helm and promtool; FILTER selects.
 monitoring filter="":
-    cargo test -p quorate-e2e --test monitoring {{ filter }}
+    {{ test }} --test monitoring {{ filter }}
 
 # Build the book of docs/ as HTML.
 book: harness
@@ -108,7 +113,7 @@ book: harness
 
 # Check the book, its links and commands, and the terms in all texts for users.
 docs filter="": binaries plugin
-    cargo test -p quorate-e2e --test docs {{ filter }}
+    {{ test }} --test docs {{ filter }}
 
 # Take the screenshots of the page for docs/images.
 pictures: binaries harness
