@@ -27,6 +27,9 @@ const ROUNDS: u32 = 20;
 /// Until every pod is another one: ten seconds of calm before each voter, and its start.
 const ROLLED_LIMIT: Duration = Duration::from_secs(300);
 
+/// Between two lists of the pods: kubectl in a tight loop takes a core from the servers.
+const LIST_INTERVAL: Duration = Duration::from_millis(400);
+
 /// How long writes may stay away: the clients of a pod that goes come back through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
@@ -125,6 +128,7 @@ fn one(
     }
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
+        std::thread::sleep(LIST_INTERVAL);
         let pods = loyal.look(bench).map_err(|error| error.to_string())?;
         let voters = |pod: &&Value| role(pod) == Some("voter");
         let ready = pods
