@@ -87,7 +87,7 @@ pub(super) fn again(kubectl: &Kubectl, chart: &Path, file: &Path, others: &Value
     helm(kubectl, |command| {
         command.args(["upgrade", "--install", "quorate"]).arg(chart);
         command.args(["--namespace", OPERATOR_NAMESPACE, "--reset-values"]);
-        command.arg("--values").arg(file);
+        command.args(["--take-ownership", "--values"]).arg(file);
         for (name, value) in others.as_object().into_iter().flatten() {
             command.args(["--set-json", &format!("{name}={value}")]);
         }

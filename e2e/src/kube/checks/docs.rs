@@ -21,7 +21,11 @@ use crate::tools::clients;
 const NAMESPACE: &str = "quorate-e2e-docs";
 
 /// Namespaces that pages name.
-const NAMED: [&str; 2] = ["shop", "bank"];
+const NAMED: [&str; 3] = ["shop", "bank", OTHER_NAMESPACE];
+
+/// Where a page installs the operator under another name.
+const OTHER_RELEASE: &str = "zoo";
+const OTHER_NAMESPACE: &str = "zoo-system";
 
 /// The values of Helm that name the images of this checkout.
 const IMAGES: &str = "images.json";
@@ -55,7 +59,9 @@ fn run(bench: &Bench<'_>, wanted: Place) -> Result<String> {
     zke.wait_ready(bench.progress, READY_LIMIT)?;
     let place = workplace(bench)?;
     let zone = a_zone(&zke)?;
+    let context = kubectl.run(&["config", "current-context"])?;
     let placeholders = [
+        ("CONTEXT", context.trim()),
         ("NAME", ENSEMBLE),
         ("NAMESPACE", NAMESPACE),
         ("POD", "orders-voter-0"),
@@ -111,9 +117,14 @@ fn operator_as_installed(bench: &Bench<'_>, place: &Workplace) -> Result<()> {
     let kubectl = bench.zke.kubectl;
     let images = place.directory().join(IMAGES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
-    if install::values(kubectl)? == installed {
+    // There are no values after a block has uninstalled it.
+    if install::values(kubectl).is_ok_and(|values| values == installed) {
         return Ok(());
     }
+    install::helm(kubectl, |command| {
+        command.args(["uninstall", OTHER_RELEASE, "--ignore-not-found", "--wait"]);
+        command.args(["--namespace", OTHER_NAMESPACE]);
+    })?;
     install::again(
         kubectl,
         &repository_file(install::CHART),
