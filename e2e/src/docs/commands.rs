@@ -39,7 +39,13 @@ struct Cargo {
     #[arg(long, value_delimiter = ',')]
     features: Vec<String>,
     #[arg(long)]
-    test: Option<String>,
+    test: Vec<String>,
+    #[arg(long)]
+    bin: Vec<String>,
+    #[arg(long)]
+    doc: bool,
+    #[arg(long)]
+    no_fail_fast: bool,
     #[arg(long)]
     profile: Option<String>,
     #[arg(long)]
@@ -180,6 +186,13 @@ impl Commands {
             let manifest = root().join(path).join("Cargo.toml");
             ensure!(manifest.is_file(), "there is no {}", manifest.display());
         }
+        for name in cargo.test.iter().chain(&cargo.bin) {
+            let mut targets = self.packages.iter().flat_map(|package| &package.targets);
+            ensure!(
+                targets.any(|t| t.name == *name),
+                "there is no target {name}"
+            );
+        }
         for name in &cargo.package {
             let package = self.package(name)?;
             package.check(&cargo)?;
@@ -204,7 +217,7 @@ impl Package {
             let known = self.features.contains_key(feature);
             ensure!(known, "{} has no feature {feature}", self.name);
         }
-        if let Some(test) = &cargo.test {
+        for test in &cargo.test {
             let is_it = |t: &Target| t.name == *test && t.kind.iter().any(|kind| kind == "test");
             ensure!(
                 self.targets.iter().any(is_it),
