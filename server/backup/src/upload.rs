@@ -1,6 +1,5 @@
 //! Files on their way into a backup.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -181,7 +180,7 @@ async fn given_up(
 
 /// Reads a file and sends it in chunks, encrypted where there are keys; gives its length and when it was written.
 fn read(path: &Path, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> io::Result<(u64, Timestamp)> {
-    let mut file = File::open(path)?;
+    let mut file = zk_storage::open_snapshot(path)?;
     let written = file.metadata()?.modified()?;
     let time = Timestamp::try_from(written).map_err(io::Error::other)?;
     let mut to = Chunks {

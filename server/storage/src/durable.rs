@@ -32,7 +32,16 @@ pub(crate) fn sync_parent<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError
 
 /// Removes a file that may be gone already; not durable yet.
 pub(crate) fn remove<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
-    match fs.remove(path) {
+    gone(fs.remove(path), path)
+}
+
+/// The same for a file that may be large.
+pub(crate) fn remove_large<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
+    gone(fs.remove_large(path), path)
+}
+
+fn gone(removed: io::Result<()>, path: &Path) -> Result<(), StorageError> {
+    match removed {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other.on("remove", path),
     }

@@ -76,6 +76,14 @@ pub trait Fs: Clone + Send + 'static {
     /// The system's; `NotFound` when there is none.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
+    /// The same for a file that may be large: its space may become free later.
+    ///
+    /// # Errors
+    /// As [`Fs::remove`].
+    fn remove_large(&self, path: &Path) -> io::Result<()> {
+        self.remove(path)
+    }
+
     /// Whether a directory of this name exists.
     ///
     /// # Errors
@@ -219,6 +227,10 @@ impl Fs for StdFs {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         fs::remove_file(path)
+    }
+
+    fn remove_large(&self, path: &Path) -> io::Result<()> {
+        crate::reclaim::remove(path)
     }
 
     fn is_dir(&self, path: &Path) -> io::Result<bool> {

@@ -40,7 +40,7 @@ pub(crate) fn purge<F: Fs>(
     // Snapshots first, durably: one that outlived its log could be taken for whole when a log file
     // is missing where an epoch begins.
     for snapshot in snapshots.iter().filter(|s| s.zxid < oldest) {
-        durable::remove(fs, &snap_dir.join(&snapshot.file))?;
+        durable::remove_large(fs, &snap_dir.join(&snapshot.file))?;
         removed += 1;
     }
     fs.sync_dir(snap_dir).on("sync", snap_dir)?;

@@ -13,7 +13,7 @@ use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile as _};
 
 /// Bytes that may wait in the system's memory: more would keep the log waiting when they are written at last.
-const UNSYNCED_MAX: u64 = 8 << 20;
+const UNSYNCED_MAX: u64 = 1 << 20;
 
 /// The body of a snapshot, piece by piece.
 pub(crate) type Pieces = Box<dyn Iterator<Item = Bytes> + Send>;

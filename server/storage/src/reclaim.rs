@@ -1,0 +1,129 @@
+//! Removes large snapshots without stalling the log.
+//!
+//! A file system frees all blocks of a removed file at once, and flushes of other files wait for that. So the name is
+//! removed first, and the file then shrinks in steps.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::thread;
+use std::time::Instant;
+
+/// Bytes that are freed at once.
+const STEP: u64 = 4 << 20;
+
+/// Opens a snapshot of a running server. It keeps its content while it is open, also if the server purges it.
+///
+/// # Errors
+/// The system's; `NotFound` when it was purged.
+pub fn open_snapshot(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
+    match file.try_lock_shared() {
+        Err(TryLockError::WouldBlock) => Err(io::ErrorKind::NotFound.into()),
+        Ok(()) if file.metadata()?.nlink() == 0 => Err(io::ErrorKind::NotFound.into()),
+        // Where there are no locks, nothing shrinks.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    }
+}
+
+/// Removes the file, and frees its space in the background.
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
+    let Some(file) = unlink(path)? else {
+        return Ok(());
+    };
+    // After an error the file is closed, which frees the rest.
+    let warn = |e| tracing::warn!("cannot free the space of an old snapshot gradually: {e}");
+    let spawned = thread::Builder::new()
+        .name("quorate-reclaim".into())
+        .spawn(move || shrink(&file).unwrap_or_else(warn));
+    spawned.map_or_else(warn, drop);
+    Ok(())
+}
+
+/// Removes the name; returns the file if it is large, and has neither another name nor a reader with a lock.
+fn unlink(path: &Path) -> io::Result<Option<File>> {
+    // A file that cannot be written can still be removed.
+    let file = File::options().write(true).open(path).ok();
+    fs::remove_file(path)?;
+    let (Some(file), Some(directory)) = (file, path.parent()) else {
+        return Ok(None);
+    };
+    let is_unused = |about: fs::Metadata| about.len() > STEP && about.nlink() == 0;
+    if !file.metadata().is_ok_and(is_unused) || file.try_lock().is_err() {
+        return Ok(None);
+    }
+    // A power loss must not bring back the name with a part of the content.
+    File::open(directory)?.sync_all()?;
+    Ok(Some(file))
+}
+
+fn shrink(file: &File) -> io::Result<()> {
+    let mut len = file.metadata()?.len();
+    while len > 0 {
+        let began = Instant::now();
+        len = len.saturating_sub(STEP);
+        file.set_len(len)?;
+        file.sync_data()?;
+        thread::sleep(began.elapsed());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+
+    fn snapshot(len: u64) -> (tempfile::TempDir, PathBuf) {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("snapshot.1");
+        File::create(&path).unwrap().set_len(len).unwrap();
+        (directory, path)
+    }
+
+    #[test]
+    fn a_large_file_loses_its_name_and_then_its_content() {
+        let (_directory, path) = snapshot(2 * STEP + 1);
+        let file = unlink(&path).unwrap().unwrap();
+        assert!(!path.exists());
+        shrink(&file).unwrap();
+        assert_eq!(file.metadata().unwrap().len(), 0);
+        assert_eq!(remove(&path).unwrap_err().kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_small_file_is_removed_at_once() {
+        let (_directory, path) = snapshot(STEP);
+        assert!(unlink(&path).unwrap().is_none());
+        assert!(!path.exists());
+    }
+
+    #[test]
+    fn a_file_with_another_name_keeps_its_content() {
+        let (directory, path) = snapshot(2 * STEP);
+        let link = directory.path().join("link");
+        std::os::unix::fs::symlink(&path, &link).unwrap();
+        assert!(unlink(&link).unwrap().is_none());
+        fs::hard_link(&path, &link).unwrap();
+        assert!(unlink(&path).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_file_that_is_being_backed_up_keeps_its_content() {
+        let (_directory, path) = snapshot(2 * STEP);
+        let _reader = open_snapshot(&path).unwrap();
+        assert!(unlink(&path).unwrap().is_none());
+        assert!(!path.exists());
+    }
+
+    #[test]
+    fn a_file_that_shrinks_is_not_backed_up() {
+        let (_directory, path) = snapshot(2 * STEP);
+        let shrinking = File::open(&path).unwrap();
+        shrinking.lock().unwrap();
+        let refused = open_snapshot(&path).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::NotFound);
+    }
+}
