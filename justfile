@@ -133,8 +133,8 @@ e2e: binaries harness plugin
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
 bench *args: binaries
-    cargo build --release -p quorate-e2e --bins
-    {{ target }}/release/quorate-e2e bench {{ args }}
+    {{ build }} --bin quorate-e2e --config .cargo/bench.toml
+    {{ e2e }} bench {{ args }}
 
 # `--kinds quorate` compares with the recorded results of Apache's servers.
 # Run the test suites of clients, and programs that use ZooKeeper, with Apache's servers and Quorate, in about an hour.

@@ -50,8 +50,12 @@ pub fn path(node: u64, out: &mut Vec<u8>) {
 
 /// The path of the last node of a tree of this size.
 pub(super) fn last_path(nodes: u64) -> Result<String> {
-    let mut out = Vec::new();
-    path(nodes.saturating_sub(1), &mut out);
+    path_text(nodes.saturating_sub(1))
+}
+
+fn path_text(node: u64) -> Result<String> {
+    let mut out = Vec::with_capacity(PATH_LEN);
+    path(node, &mut out);
     Ok(String::from_utf8(out)?)
 }
 
@@ -184,12 +188,15 @@ fn write(nodes: u64, data_len: usize, path: &Path) -> Result<()> {
         snapshot.node(&format!("{ROOT}/{parent}"), b"", OPEN, &stat(children)?)?;
     }
     let data = vec![b'x'; data_len];
-    let mut name = Vec::new();
-    // Siblings together, as servers write them.
-    for parent in 0..PARENTS {
-        for node in (parent..nodes).step_by(usize::try_from(PARENTS)?) {
-            self::path(node, &mut name);
-            snapshot.node(std::str::from_utf8(&name)?, &data, OPEN, &stat(0)?)?;
+    // In the order of the paths, as Quorate writes them; it makes no difference to Apache's servers.
+    let mut parents: Vec<u64> = (0..PARENTS).collect();
+    parents.sort_by_key(u64::to_string);
+    for parent in parents {
+        let children = (parent..nodes).step_by(usize::try_from(PARENTS)?);
+        let mut paths = children.map(path_text).collect::<Result<Vec<_>>>()?;
+        paths.sort_unstable();
+        for path in paths {
+            snapshot.node(&path, &data, OPEN, &stat(0)?)?;
         }
     }
     snapshot.chunk.string("/");

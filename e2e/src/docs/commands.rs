@@ -43,6 +43,8 @@ struct Cargo {
     #[arg(long)]
     bin: Vec<String>,
     #[arg(long)]
+    config: Option<PathBuf>,
+    #[arg(long)]
     doc: bool,
     #[arg(long)]
     no_fail_fast: bool,
