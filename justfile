@@ -60,7 +60,7 @@ binaries:
 # Build the operator with failpoints.
 failpoints: && binaries
     RUSTFLAGS="{{ static_flags }}" cargo build --release --target {{ static_target }} \
-        -p quorate-operator --features failpoints
+        -p quorate-server -p quorate-operator --features quorate-operator/failpoints
     cp {{ QUORATE_OPERATOR_BIN }} {{ QUORATE_OPERATOR_BIN }}-failpoints
 
 # Build quorate-e2e, the tool for tests with clusters, clients and faults.

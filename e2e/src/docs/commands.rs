@@ -216,7 +216,8 @@ impl Commands {
 impl Package {
     fn check(&self, cargo: &Cargo) -> Result<()> {
         for feature in &cargo.features {
-            let known = self.features.contains_key(feature);
+            let (package, feature) = feature.split_once('/').unwrap_or((&self.name, feature));
+            let known = package != self.name || self.features.contains_key(feature);
             ensure!(known, "{} has no feature {feature}", self.name);
         }
         for test in &cargo.test {
