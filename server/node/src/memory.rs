@@ -10,6 +10,9 @@ use std::sync::LazyLock;
 
 use crate::config::MemoryLimits;
 
+/// Most bytes of the committed log in memory. A learner that is further behind is synchronized from the disk.
+const HISTORY_MAX: u64 = 16 << 20;
+
 /// The memory that is assumed where the system does not tell, bytes.
 const UNTOLD: u64 = 1 << 30;
 
@@ -50,7 +53,7 @@ impl Shares {
             requests_bytes: eighth,
             watches_bytes: settings.watches_bytes.unwrap_or(eighth),
             sessions: settings.sessions.unwrap_or(memory / PER_SESSION),
-            history_bytes: memory / 64,
+            history_bytes: (memory / 64).min(HISTORY_MAX),
         }
     }
 }
@@ -168,6 +171,7 @@ mod tests {
         let used = all.replies_bytes + all.requests_bytes + all.watches_bytes + memory / 16;
         let used = used + all.history_bytes;
         assert!(used < memory / 2);
+        assert_eq!(Shares::of(&UNSET, 64 << 30).history_bytes, HISTORY_MAX);
         let set = MemoryLimits {
             replies_bytes: Some(1),
             watches_bytes: Some(2),

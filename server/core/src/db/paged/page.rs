@@ -349,13 +349,15 @@ impl Page {
     fn append(&mut self, from: &Self, range: Range<usize>) {
         self.slots.reserve_exact(range.len());
         let entries = range.filter_map(|at| from.entry(at));
-        self.extend(entries, from.entries.len());
+        let skip = self.shared.len();
+        let len = |e: Entry<'_>| e.shared.len() + e.rest.len() - skip + e.value.len() + 2;
+        self.extend(entries.clone(), entries.map(len).sum());
     }
 
     /// Adds entries at the end, which have about `room` bytes.
     fn extend<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>, room: usize) {
         let skip = self.shared.len();
-        self.entries.reserve_exact(room);
+        reserve(&mut self.entries, room);
         for entry in entries {
             // Behind what all keys of this page begin with.
             let begin = entry.shared.get(skip..).unwrap_or_default();
@@ -373,7 +375,6 @@ impl Page {
             self.entries.extend_from_slice(entry.value);
             self.attached.extend(entry.attached.cloned());
         }
-        self.entries.shrink_to_fit();
     }
 }
 
@@ -434,12 +435,36 @@ pub(super) fn narrow(place: usize) -> u32 {
     u32::try_from(place).expect("a page is smaller than 4 GiB")
 }
 
-/// Moves what is behind `at` by `len` bytes. Pages grow little and are many: twice the room would be lost.
+/// Makes room for `more` bytes. Pages grow little and are many, so they do not double. The allocator has four block
+/// sizes between two powers of two: a page takes the smallest that fits, and uses all of it before it moves.
+fn reserve(bytes: &mut Vec<u8>, more: usize) {
+    let needed = bytes.len() + more;
+    if needed > bytes.capacity() {
+        let step = (needed.next_power_of_two() / 8).max(16);
+        bytes.reserve_exact(needed.next_multiple_of(step) - bytes.len());
+    }
+}
+
+/// Moves what is behind `at` by `len` bytes.
 fn make_room(bytes: &mut Vec<u8>, at: usize, len: usize) {
     let before = bytes.len();
-    if bytes.capacity() - before < len {
-        bytes.reserve_exact(len.max(before / 8));
-    }
+    reserve(bytes, len);
     bytes.resize(before + len, 0);
     bytes.copy_within(at..before, at + len);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_takes_the_smallest_block_and_grows_inside_it() {
+        let keys: Vec<[u8; 1]> = (0..20).map(|key| [key]).collect();
+        let mut page = Page::of(keys.iter().map(|key| Entry::new(key, &[0; 197], None)));
+        for at in 0..page.len() {
+            page.replace(at, 0, &[1; 5]);
+        }
+        assert_eq!(page.entries.capacity(), FULL);
+        assert_eq!(page.part(0..9).entries.capacity(), FULL / 2);
+    }
 }
