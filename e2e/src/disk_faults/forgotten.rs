@@ -49,7 +49,19 @@ pub(super) fn run(progress: &Progress) -> Result<()> {
     server.kill()?;
     device.fail(false);
 
-    let mut client = started(server)?;
+    let mut client = match started(server) {
+        Ok(client) => client,
+        // Some kernels answer reads of the blocks that were never written with EIO. The server cannot tell them from
+        // damaged acknowledged data, so it must refuse, and its remedy must work.
+        Err(error) => {
+            let said = server.process()?.said()?;
+            let is_named = said.contains("log.1") && said.contains("unmount and mount");
+            ensure!(is_named, error);
+            server.kill()?;
+            device.restart()?;
+            started(server).context("after the volume was mounted again")?
+        }
+    };
     client.create("/after", &data, PERSISTENT)?;
     let promised = nodes(&mut client)?;
     drop(client);
@@ -58,7 +70,8 @@ pub(super) fn run(progress: &Progress) -> Result<()> {
     let mut client = started(server).context("after a restart of the machine")?;
     let found = nodes(&mut client)?;
     ensure!(found == promised, "{promised:?} became {found:?}");
-    ensure!(found.len() > NODES, "{found:?}");
+    let is_there = |n| found.contains(&format!("before-{n}"));
+    ensure!((0..NODES).all(is_there), "{found:?}");
     drop(client);
     server.kill()?;
     progress.say("an fsync that failed and a restart of the machine");

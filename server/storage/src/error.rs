@@ -115,6 +115,9 @@ fn remedy(error: &io::Error) -> &'static str {
         io::ErrorKind::ReadOnlyFilesystem,
     ]) {
         "make the directory writable for this server"
+    } else if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
+        // Some kernels refuse to read blocks whose write failed until then, although the disk works again.
+        "check the disk, then start the server again; if the error stays, unmount and mount the volume"
     } else {
         "check the disk, then start the server again"
     }
