@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::broken_pods::{Said, wait_said};
+use super::observers::role;
 use super::plugin::plugin;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
@@ -200,11 +201,12 @@ fn write(zke: &Zke<'_>) -> Result<Tree> {
     read(zke)
 }
 
-/// What clients have in the ensemble, on all its pods.
+/// What clients have in the ensemble, on all its voters. It is ready before the server for backups is in sync.
 fn read(zke: &Zke<'_>) -> Result<Tree> {
     let pods = zke.pods()?;
     let pods: Result<Vec<_>> = pods
         .iter()
+        .filter(|pod| role(pod) == Some("voter"))
         .map(|pod| reach::pod(pod, CLIENT_PORT))
         .collect();
     let mut trees = tree::read_all(&pods?)?;
