@@ -145,6 +145,10 @@ fn the_page_lists_what_is_served_and_apaches_names_are_there() {
         let known = |s: &Server| Shown::by(s).has("zk_disk_free_bytes");
         servers.iter().all(known).then_some(())
     });
+    wait_for("three voters in sync", || {
+        let synced = Shown::by(&servers[leads]).samples["zk_synced_voters"];
+        (synced >= 3.0).then_some(())
+    });
     let (leader, follower) = (Shown::by(&servers[leads]), Shown::by(&servers[follows]));
     let promised = promised();
     assert!(promised.len() > 40, "{promised:?}");
