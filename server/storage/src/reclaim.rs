@@ -10,6 +10,8 @@ use std::path::Path;
 use std::thread;
 use std::time::Instant;
 
+use crate::fs::{Fs, StdFs};
+
 /// Bytes that are freed at once.
 const STEP: u64 = 4 << 20;
 
@@ -54,7 +56,7 @@ fn unlink(path: &Path) -> io::Result<Option<File>> {
         return Ok(None);
     }
     // A power loss must not bring back the name with a part of the content.
-    File::open(directory)?.sync_all()?;
+    StdFs.sync_dir(directory)?;
     Ok(Some(file))
 }
 

@@ -132,9 +132,8 @@ impl Page {
             shared: shared.into(),
             ..Self::default()
         };
-        let len = |entry: Entry<'_>| entry.rest.len() - shared.len() + entry.value.len() + 2;
         page.slots.reserve_exact(entries.len());
-        page.extend(entries.clone(), entries.map(len).sum());
+        page.extend(entries);
         page
     }
 
@@ -348,16 +347,14 @@ impl Page {
     /// Adds entries of another page at the end.
     fn append(&mut self, from: &Self, range: Range<usize>) {
         self.slots.reserve_exact(range.len());
-        let entries = range.filter_map(|at| from.entry(at));
-        let skip = self.shared.len();
-        let len = |e: Entry<'_>| e.shared.len() + e.rest.len() - skip + e.value.len() + 2;
-        self.extend(entries.clone(), entries.map(len).sum());
+        self.extend(range.filter_map(|at| from.entry(at)));
     }
 
-    /// Adds entries at the end, which have about `room` bytes.
-    fn extend<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>, room: usize) {
+    /// Adds entries at the end.
+    fn extend<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>> + Clone) {
         let skip = self.shared.len();
-        reserve(&mut self.entries, room);
+        let len = |e: Entry<'_>| e.shared.len() + e.rest.len() - skip + e.value.len() + 2;
+        reserve(&mut self.entries, entries.clone().map(len).sum());
         for entry in entries {
             // Behind what all keys of this page begin with.
             let begin = entry.shared.get(skip..).unwrap_or_default();
