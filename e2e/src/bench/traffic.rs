@@ -112,6 +112,10 @@ impl Source for Traffic {
 mod tests {
     use super::*;
 
+    fn padded(path: &str) -> Vec<u8> {
+        format!("{path:_<60}").into_bytes()
+    }
+
     #[test]
     fn one_request_in_ten_of_the_mix_writes_and_none_leaves_the_tree() {
         let mut traffic = Traffic::new(Job::Mixed, 3, 5);
@@ -126,9 +130,9 @@ mod tests {
                 | Request::Ping) => panic!("{request:?}"),
             };
             assert!(
-                [b"/bench/0/0_", b"/bench/1/0_", b"/bench/2/0_"]
-                    .iter()
-                    .any(|node| path.starts_with(*node))
+                ["/bench/0/0", "/bench/1/0", "/bench/2/0"]
+                    .map(padded)
+                    .contains(&path)
             );
             writes += u32::from(write);
         }
@@ -138,10 +142,8 @@ mod tests {
     #[test]
     fn new_nodes_come_behind_the_tree_and_own_ones_come_and_go() {
         let mut traffic = Traffic::new(Job::Create, 1_000, 5);
-        for expected in [b"/bench/0/1_", b"/bench/1/1_"] {
-            assert!(
-                matches!(traffic.next(0), Request::Create { path, .. } if path.starts_with(expected))
-            );
+        for expected in ["/bench/0/1", "/bench/1/1"].map(padded) {
+            assert!(matches!(traffic.next(0), Request::Create { path, .. } if path == expected));
         }
         traffic.job = Job::Churn;
         assert!(matches!(traffic.next(1), Request::Create { .. }));

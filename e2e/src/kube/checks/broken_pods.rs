@@ -142,7 +142,7 @@ pub(super) fn container_before_the_server(bench: &Bench<'_>) -> Result<String> {
 pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let zke = Zke {
-        name: "lost",
+        name: "wiped",
         ..bench.zke.clone()
     };
     let mut ensemble = manifest();
@@ -161,9 +161,9 @@ pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
         kind: "QuorumAvailable",
         reason: "QuorumDataLost",
         words: &[
-            "lost-voter-0, lost-voter-1",
-            "only lost-voter-2 has data",
-            "kubectl quorate recover lost",
+            "wiped-voter-0, wiped-voter-1",
+            "only wiped-voter-2 has data",
+            "kubectl quorate recover wiped",
             "ZkQuorumLost",
         ],
     };
