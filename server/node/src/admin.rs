@@ -261,6 +261,7 @@ async fn livez(State(monitor): State<Arc<Monitor>>) -> Response {
 }
 
 async fn readyz(State(monitor): State<Arc<Monitor>>) -> Response {
+    monitor.refresh().await;
     match unready(&monitor) {
         None => "ok".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why).into_response(),
@@ -293,6 +294,7 @@ fn unready(monitor: &Monitor) -> Option<String> {
 }
 
 async fn metrics_page(State(monitor): State<Arc<Monitor>>) -> Response {
+    monitor.refresh().await;
     let kind = [(
         header::CONTENT_TYPE,
         "text/plain; version=0.0.4; charset=utf-8",
@@ -301,6 +303,7 @@ async fn metrics_page(State(monitor): State<Arc<Monitor>>) -> Response {
 }
 
 async fn status(State(monitor): State<Arc<Monitor>>) -> Response {
+    monitor.refresh().await;
     let Some(error) = monitor.reading.why_not() else {
         return Json(status_page(&monitor)).into_response();
     };

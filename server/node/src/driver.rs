@@ -25,7 +25,7 @@ pub const QUEUE_LEN: usize = 4096;
 /// Messages per turn. More share a write and a flush, fewer answer the first of them sooner.
 const TURN_MAX: usize = 512;
 
-/// The picture of the member is renewed this often at most while there is work, ms.
+/// The picture of the member is renewed this often while there is work and nobody asks for it, ms.
 const PUBLISH_BUSY_MS: u64 = 20;
 
 /// And this often at least, ms: its age tells `/livez` that the loop turns.
@@ -102,6 +102,7 @@ impl Run {
             let room = self.d.disk.has_room();
             let mut report = None;
             let mut wanted = None;
+            let mut waiting = None;
             tokio::select! {
                 _ = self.d.stop.wait_for(|stop| *stop) => return,
                 done = self.d.disk.report() => report = Some(done),
@@ -110,8 +111,14 @@ impl Run {
                 Some(query) = self.d.queries.recv() => match query {
                     Query::Ask(question) => question(&self.d.peer),
                     Query::Do(input) => wanted = Some(input),
+                    Query::Publish(reply) => waiting = Some(reply),
                 },
                 () = tokio::time::sleep_until(wake_at) => {}
+            }
+            if let Some(reply) = waiting {
+                self.publish(self.d.monitor.clock.now().mono);
+                // Whoever asked may have gone.
+                reply.send(()).unwrap_or_default();
             }
             if let Some(input) = wanted {
                 self.handle(input);
@@ -258,7 +265,10 @@ impl Run {
         }
         self.d.router.flow.turn(&self.d.monitor.metrics);
         self.d.disk.flush();
-        self.publish();
+        let now = self.d.monitor.clock.now().mono;
+        if now >= self.published_at.plus(self.pause_ms()) {
+            self.publish(now);
+        }
     }
 
     /// Between two pictures of the member.
@@ -270,12 +280,7 @@ impl Run {
         }
     }
 
-    fn publish(&mut self) {
-        let now = self.d.monitor.clock.now().mono;
-        let age = now.since(self.published_at).as_millis();
-        if age < u128::from(self.pause_ms()) {
-            return;
-        }
+    fn publish(&mut self, now: Mono) {
         let status = self.d.peer.status();
         if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
             let quotas = self.d.peer.quota_report();

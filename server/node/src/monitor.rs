@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use tokio::sync::{Notify, watch};
@@ -30,6 +31,9 @@ use crate::tls::Contexts;
 
 /// What Apache traces by default (`ZooTrace`).
 const TRACE_MASK: i64 = 306;
+
+/// How long a status request waits for the core.
+const REFRESH_LIMIT: Duration = Duration::from_millis(200);
 
 /// The core's picture of itself and when it was taken.
 #[derive(Debug)]
@@ -183,6 +187,17 @@ impl Monitor {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Renews the picture, so that it shows all that clients were told before this call. The last one stays if the
+    /// core does not answer soon: that is when people need it most.
+    pub async fn refresh(&self) {
+        if !self.reading.is_over() {
+            return;
+        }
+        if tokio::time::timeout(REFRESH_LIMIT, self.queries.publish()).await != Ok(true) {
+            tracing::debug!("the main loop does not answer; showing its last status");
+        }
     }
 
     /// Replaces the picture.

@@ -15,6 +15,8 @@ pub enum Query {
     Ask(Box<dyn FnOnce(&Peer) + Send>),
     /// Something to be done.
     Do(Input),
+    /// The status is to be published; the answer says that it is.
+    Publish(oneshot::Sender<()>),
 }
 
 impl std::fmt::Debug for Query {
@@ -47,6 +49,12 @@ impl Queries {
         }));
         self.0.send(query).await.ok()?;
         answer.await.ok()
+    }
+
+    /// Has the status published; false when the server is going down.
+    pub async fn publish(&self) -> bool {
+        let (reply, done) = oneshot::channel();
+        self.0.send(Query::Publish(reply)).await.is_ok() && done.await.is_ok()
     }
 
     /// Has something done; false when the server is going down.

@@ -105,6 +105,7 @@ async fn command(
     arguments: &HashMap<String, String>,
 ) -> Response {
     let monitor = &shared.monitor;
+    monitor.refresh().await;
     let published = monitor.published();
     let serving = published.status.serving || published.status.read_only;
     if !ALWAYS.contains(&name) && !serving {

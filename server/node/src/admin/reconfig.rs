@@ -60,6 +60,7 @@ pub(super) async fn post(
         Ok(change) => change,
         Err(why) => return failure(StatusCode::BAD_REQUEST, why),
     };
+    port.monitor.refresh().await;
     if !port.monitor.published().status.serving {
         let why = "this server has no leader; the members were not changed";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);

@@ -402,7 +402,7 @@ fn servers_at_work_move_most_of_them() {
 fn throttled(dir: &Path, lines: &str) -> Vec<Server> {
     let lines = format!(
         "request_throttle_max_requests=2\nrequest_stale_latency_check=true\n\
-         minSessionTimeout=1000\nmaxSessionTimeout=1000\n{lines}"
+         minSessionTimeout=1000\nmaxSessionTimeout=1000\nquorate.heartbeat.timeoutMs=20000\n{lines}"
     );
     let start = |config: &PathBuf| {
         let text = std::fs::read_to_string(config).unwrap();

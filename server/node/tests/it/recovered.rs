@@ -74,7 +74,6 @@ fn has(server: &Server, path: &str) -> bool {
 
 /// Gives a server a vote, from the config in force on; returns the version of the new one.
 fn add(leader: &Server, line: &str) -> u64 {
-    let before = version(leader);
     let body = format!("{{\"joining\": [\"{line}\"]}}");
     let mut stream = TcpStream::connect(&leader.admin).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -88,10 +87,7 @@ fn add(leader: &Server, line: &str) -> u64 {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
-    // The status is published a moment after the answer.
-    wait_for("the new version", || {
-        Some(version(leader)).filter(|version| *version != before)
-    })
+    version(leader)
 }
 
 fn version(server: &Server) -> u64 {

@@ -78,6 +78,30 @@ fn words_and_pages_answer() {
 }
 
 #[test]
+fn every_report_shows_what_was_acknowledged_before() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, _) = start(dir.path());
+    let mut client = Client::connect(&server.client, None).unwrap();
+    let mut nodes = server.status().unwrap()["nodes"].as_u64().unwrap();
+    let mut create = || {
+        nodes += 1;
+        assert_eq!(
+            client.create(&format!("/n{nodes}"), b"", 0).unwrap().error,
+            0
+        );
+        nodes
+    };
+    for _ in 0..10 {
+        let nodes = create();
+        assert_eq!(server.status().unwrap()["nodes"], nodes);
+        let line = format!("Node count: {}\n", create());
+        assert!(word(&server.client, "srvr").contains(&line));
+        let line = format!("\nznode_count {}\n", create());
+        assert!(page(&server.admin, "/metrics").contains(&line));
+    }
+}
+
+#[test]
 fn pipelined_requests_are_answered_in_order_past_the_limit() {
     let dir = tempfile::tempdir().unwrap();
     let (server, _) = start(dir.path());
