@@ -4,6 +4,7 @@
 mod book;
 mod commands;
 mod differences;
+mod released;
 mod sbom;
 mod terms;
 

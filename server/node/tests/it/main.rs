@@ -31,6 +31,7 @@ mod raw_client;
 mod reading;
 mod recovered;
 mod refusals;
+mod released;
 mod reload;
 mod standalone;
 mod stores;

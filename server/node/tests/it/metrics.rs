@@ -101,7 +101,7 @@ impl Shown {
     }
 
     /// Whether there is a sample of this name, with labels or without.
-    fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         let named = |key: &String| key.split('{').next() == Some(name);
         self.samples.keys().any(named)
     }

@@ -1,0 +1,80 @@
+//! The released names in `e2e/released` still exist. The server's own tests cover its routes, metrics and files.
+
+use std::fs;
+use std::process::Command;
+
+use quorate_e2e::{docs, shell};
+use serde_json::Value;
+
+use crate::built;
+
+fn read(path: &str) -> String {
+    fs::read_to_string(docs::root().join(path)).expect(path)
+}
+
+/// The schema of a field such as `spec.listeners.name`.
+fn field<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
+    path.split('.').try_fold(schema, |schema, name| {
+        let object = schema.get("items").unwrap_or(schema);
+        object.get("properties")?.get(name)
+    })
+}
+
+#[test]
+fn commands_have_their_flags_and_variables() {
+    for line in read("e2e/released/commands.txt").lines() {
+        let (command, names) = line.split_once(':').unwrap();
+        let mut words = command.split(' ');
+        let program = built(match words.next().unwrap() {
+            "quorate" => "QUORATE_BIN",
+            "quorate-operator" => "QUORATE_OPERATOR_BIN",
+            "kubectl-quorate" => "QUORATE_PLUGIN_BIN",
+            other => panic!("unknown program {other}"),
+        });
+        let help = shell::run(Command::new(program).args(words).arg("--help")).unwrap();
+        let listed: Vec<&str> = help.split([' ', '\n', ',', '=', ']']).collect();
+        for name in names.split_whitespace() {
+            assert!(listed.contains(&name), "{command} lacks {name}");
+        }
+    }
+}
+
+#[test]
+fn the_api_and_the_charts_have_their_fields() {
+    let crd: Value = serde_saphyr::from_str(&read("crds/zkensembles.quorate.dev.yaml")).unwrap();
+    let api = crd.pointer("/spec/versions/0/schema/openAPIV3Schema");
+    let chart = |name: &str| -> Value {
+        read(&format!("charts/{name}/values.schema.json"))
+            .parse()
+            .unwrap()
+    };
+    for (list, schema) in [
+        ("crd", api.unwrap()),
+        ("values-operator", &chart("quorate-operator")),
+        ("values-ensemble", &chart("quorate-ensemble")),
+    ] {
+        for path in read(&format!("e2e/released/{list}.txt")).lines() {
+            assert!(field(schema, path).is_some(), "{list}: {path} is missing");
+        }
+    }
+}
+
+/// A test of the server compares the page of keys with the code.
+#[test]
+fn the_reference_has_the_keys_and_the_metrics_of_the_operator() {
+    let configuration = read("docs/configuration.md");
+    let (with_effect, _) = configuration
+        .split_once("\n## Keys without effect\n")
+        .unwrap();
+    for (list, page) in [
+        ("keys", with_effect),
+        ("operator-metrics", &read("docs/metrics.md")),
+    ] {
+        for name in read(&format!("e2e/released/{list}.txt")).lines() {
+            assert!(
+                page.contains(&format!("\n| `{name}` |")),
+                "{list}: {name} is missing"
+            );
+        }
+    }
+}

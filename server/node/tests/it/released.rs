@@ -1,0 +1,110 @@
+//! What the released server wrote and answered, as recorded in `e2e/released`, holds for this one.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::ensemble::{configs, leader_of, wait_equal};
+use crate::metrics::Shown;
+use crate::process::{Server, page, quorate, wait_for};
+use crate::raw_client::Client;
+
+fn released(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../e2e/released")
+        .join(name)
+}
+
+fn recorded(name: &str) -> String {
+    fs::read_to_string(released(name)).unwrap()
+}
+
+/// Three servers, each with a copy of the released data directory.
+fn start(dir: &Path) -> Vec<Server> {
+    let configs = configs(dir);
+    let identity = configs[0].with_file_name("data/quorate.identity");
+    fs::copy(released("data/quorate.identity"), identity).unwrap();
+    let mut servers = Vec::new();
+    for config in &configs {
+        let files = config.with_file_name("data/version-2");
+        fs::create_dir(&files).unwrap();
+        for file in fs::read_dir(released("data/version-2")).unwrap() {
+            let file = file.unwrap();
+            fs::copy(file.path(), files.join(file.file_name())).unwrap();
+        }
+        let lines = "extendedTypesEnabled=true\nquorate.ensembleId=released\nsnapCount=24\n";
+        fs::write(config, fs::read_to_string(config).unwrap() + lines).unwrap();
+        servers.push(Server::start(config));
+    }
+    for server in &mut servers {
+        assert_eq!(server.wait_serving()["history"], "whole");
+    }
+    servers
+}
+
+/// The results of commands in the output of `quorate cli --json`.
+fn results(output: &str) -> Vec<Value> {
+    let lines = output.lines().map(|line| line.parse::<Value>().unwrap());
+    lines.filter(|line| line.get("event").is_none()).collect()
+}
+
+#[test]
+fn a_released_data_directory_opens_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = start(dir.path());
+    let expected = results(&recorded("answers.jsonl"));
+    assert_eq!(expected.len(), recorded("reads.txt").lines().count());
+    for server in &servers {
+        let output = quorate()
+            .args(["cli", "--json", "-server", &server.client])
+            .stdin(File::open(released("reads.txt")).unwrap())
+            .output()
+            .unwrap();
+        assert_eq!(
+            results(&String::from_utf8(output.stdout).unwrap()),
+            expected
+        );
+    }
+    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    let sequential = 2;
+    client
+        .create("/first/container/n-", b"two", sequential)
+        .unwrap();
+    let next = client.get("/first/container/n-0000000001").unwrap();
+    assert_eq!(next.unwrap(), "two");
+    wait_equal(&servers);
+}
+
+#[test]
+fn released_routes_fields_and_metrics_are_served() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = start(dir.path());
+    let leader = &servers[leader_of(&servers)];
+    let mut client = Client::connect(&leader.client, None).unwrap();
+    assert_eq!(client.create("/a", b"v", 0).unwrap().error, 0);
+    for line in recorded("routes.txt").lines() {
+        let mut words = line.split(' ');
+        let route = words.next().unwrap();
+        // Keeps the session, which some of the fields describe.
+        client.get("/a").unwrap().unwrap();
+        let answer = page(&leader.admin, route);
+        assert!(answer.starts_with("HTTP/1.1 200 "), "{route}: {answer}");
+        let (_, body) = answer.split_once("\r\n\r\n").unwrap();
+        for field in words {
+            let body: Value = body.parse().unwrap();
+            assert!(body.pointer(field).is_some(), "{route} lacks {field}");
+        }
+    }
+    let shown = wait_for("the free space on the disk", || {
+        Some(Shown::by(leader)).filter(|shown| shown.has("zk_disk_free_bytes"))
+    });
+    for line in recorded("metrics.txt").lines() {
+        let (name, kind) = line.split_once(' ').unwrap();
+        assert_eq!(
+            shown.types.get(name).map(String::as_str),
+            Some(kind),
+            "{name}"
+        );
+    }
+}
