@@ -24,7 +24,6 @@ import org.apache.zookeeper.data.Id;
  */
 public final class Tls {
     private static final int LIMIT_S = 30;
-    private static final int REFUSED_S = 4;
 
     private final CountDownLatch connected = new CountDownLatch(1);
     private final AtomicInteger disconnects = new AtomicInteger();
@@ -38,7 +37,7 @@ public final class Tls {
         if (!own.equals("-")) {
             store(config, "keyStore", own);
         }
-        zk = new ZooKeeper(hosts, 10_000, event -> {
+        zk = new ZooKeeper(hosts, LIMIT_S * 1000, event -> {
             if (event.getState() == KeeperState.SyncConnected) {
                 connected.countDown();
             } else if (event.getState() == KeeperState.Disconnected) {
@@ -115,7 +114,13 @@ public final class Tls {
     }
 
     private void refused() throws Exception {
-        require(!connected.await(REFUSED_S, TimeUnit.SECONDS), "it is let in");
+        // A request fails when the attempt to connect does, however long the handshake takes.
+        try {
+            zk.exists("/", false);
+            require(false, "it is let in");
+        } catch (KeeperException.ConnectionLossException expected) {
+            require(connected.getCount() == 1, "it had a session");
+        }
     }
 
     /** Runs one of the four. */
