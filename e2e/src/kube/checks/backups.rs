@@ -39,8 +39,8 @@ const CLAIM: &str = "backups";
 /// Nodes that are written.
 const NODES: usize = 50;
 
-/// Deletes an ensemble with all volumes and has it back, with one voter and with three.
-pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
+/// Provides a volume for backups while `work` runs.
+pub(super) fn with_volume<T>(bench: &Bench<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -48,15 +48,25 @@ pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
     });
     bench.zke.kubectl.apply(bench.zke.namespace, &claim)?;
-    let place = |path: &str| json!({ "volume": { "claimName": CLAIM, "path": path } });
-    let told = [
-        comes_back(bench, 3, &place("of/three"))?,
-        comes_back(bench, 1, &place("one"))?,
-    ];
+    let done = work()?;
     let namespace = bench.zke.namespace;
     let words = ["delete", "pvc", CLAIM, "--namespace", namespace];
     bench.zke.kubectl.run(&words)?;
-    Ok(told.join("\n      "))
+    Ok(done)
+}
+
+/// The spec of a backup on that volume.
+pub(super) fn on_volume(path: &str) -> Value {
+    json!({ "volume": { "claimName": CLAIM, "path": path } })
+}
+
+/// Deletes an ensemble with all volumes and has it back, with one voter and with three.
+pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
+    with_volume(bench, || {
+        let three = comes_back(bench, 3, &on_volume("of/three"))?;
+        let one = comes_back(bench, 1, &on_volume("one"))?;
+        Ok(format!("{three}\n      {one}"))
+    })
 }
 
 /// Wrong credentials of a backup and of a restore.

@@ -66,14 +66,24 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
     ] {
         let mut broken = manifest();
         set(&mut broken, field, value)?;
-        let began = Instant::now();
+        let before = uids(&bench.zke.pods()?);
         bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
+        let began = new_pod_exists(bench, &before)?;
         told.push(wait_said(&bench.zke, &said, SAID_LIMIT, began)?);
         as_before(bench)?;
     }
     told.push(a_secret_is_missing(bench)?);
     told.push(two_voters_share_a_zone(bench)?);
     Ok(told.join("\n      "))
+}
+
+/// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
+fn new_pod_exists(bench: &Bench<'_>, before: &BTreeSet<String>) -> Result<Instant> {
+    wait_for("a new pod", REPLACED_LIMIT, || {
+        let pods = bench.zke.pods().map_err(|error| error.to_string())?;
+        let is_new = !uids(&pods).is_subset(before);
+        is_new.then(Instant::now).ok_or("the same pods".to_owned())
+    })
 }
 
 /// A voter that follows and is never ready: it does not stay so when what made it so is taken back, and no other one

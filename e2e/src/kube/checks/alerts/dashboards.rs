@@ -11,7 +11,7 @@ use super::{MINUTE, Watch, kill_server, nothing_lost};
 use crate::cluster::foreign_kubeconfig;
 use crate::kube::checks::observers::{with_observers, zones};
 use crate::kube::checks::refusals::set;
-use crate::kube::checks::{Bench, as_before};
+use crate::kube::checks::{Bench, as_before, backups};
 use crate::kube::load::Load;
 use crate::kube::prometheus::Sample;
 use crate::kube::zke::condition;
@@ -71,7 +71,7 @@ pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result
     let began = Instant::now();
     let template = json!({ "annotations": { "example.com/round": "dashboards" } });
     set(&mut wanted, "/spec/voters/template", template)?;
-    apply(&wanted)?;
+    paused_with_a_backup(&watch, &mut open, &wanted)?;
     until_ready(&watch, &mut open).context("a restart of the voters")?;
     let mut refused = wanted.clone();
     let labels = json!({ "podSelector": { "matchLabels": { "no key": "x" } } });
@@ -100,6 +100,27 @@ pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result
         "{all} queries, all answered within {:.0} s of work; {writes}",
         began.elapsed().as_secs_f32()
     ))
+}
+
+/// Applies a change with restarts paused and with a backup, then as it is. An operator that is not paused waits too
+/// briefly for a scrape.
+fn paused_with_a_backup(watch: &Watch<'_>, open: &mut Vec<Query>, wanted: &Value) -> Result<()> {
+    let zke = &watch.bench.zke;
+    let mut paused = wanted.clone();
+    set(&mut paused, "/spec/updates", json!({ "paused": true }))?;
+    set(
+        &mut paused,
+        "/spec/backup",
+        backups::on_volume("dashboards"),
+    )?;
+    backups::with_volume(watch.bench, || {
+        zke.kubectl.apply(zke.namespace, &paused)?;
+        let both = "zke_waiting and on (ensemble) zke_backup_archived_at_seconds";
+        let scraped = || Ok(!watch.prometheus.query(both)?.is_empty());
+        look_until(watch, open, SEEN_LIMIT, scraped).context("a paused restart and a backup")?;
+        look(|expression| watch.prometheus.query(expression), open)?;
+        zke.kubectl.apply(zke.namespace, wanted).map(drop)
+    })
 }
 
 /// All of them, for this ensemble.
