@@ -29,7 +29,7 @@ public final class Tls {
     private final AtomicInteger disconnects = new AtomicInteger();
     private final ZooKeeper zk;
 
-    private Tls(String hosts, String authorities, String own) throws Exception {
+    private Tls(String hosts, String authorities, String own, int sessionMs) throws Exception {
         ZKClientConfig config = new ZKClientConfig();
         config.setProperty("zookeeper.client.secure", "true");
         config.setProperty("zookeeper.clientCnxnSocket", "org.apache.zookeeper.ClientCnxnSocketNetty");
@@ -37,7 +37,7 @@ public final class Tls {
         if (!own.equals("-")) {
             store(config, "keyStore", own);
         }
-        zk = new ZooKeeper(hosts, LIMIT_S * 1000, event -> {
+        zk = new ZooKeeper(hosts, sessionMs, event -> {
             if (event.getState() == KeeperState.SyncConnected) {
                 connected.countDown();
             } else if (event.getState() == KeeperState.Disconnected) {
@@ -125,7 +125,9 @@ public final class Tls {
 
     /** Runs one of the four. */
     public static void main(String[] arguments) throws Exception {
-        Tls client = new Tls(arguments[0], arguments[1], arguments[2]);
+        // The session timeout also bounds an attempt to connect, and a refused client makes only one.
+        int sessionMs = arguments[3].equals("refused") ? LIMIT_S * 1000 : 10_000;
+        Tls client = new Tls(arguments[0], arguments[1], arguments[2], sessionMs);
         switch (arguments[3]) {
             case "work" -> client.work(arguments[4], arguments[5]);
             case "denied" -> client.denied(arguments[4]);

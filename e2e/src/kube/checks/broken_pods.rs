@@ -68,8 +68,10 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
         set(&mut broken, field, value)?;
         let before = uids(&bench.zke.pods()?);
         bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
+        let applied = Instant::now();
         let began = new_pod_exists(bench, &before)?;
-        told.push(wait_said(&bench.zke, &said, SAID_LIMIT, began)?);
+        let left = SAID_LIMIT.saturating_sub(applied.elapsed());
+        told.push(wait_said(&bench.zke, &said, left, began)?);
         as_before(bench)?;
     }
     told.push(a_secret_is_missing(bench)?);
@@ -79,7 +81,7 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
 
 /// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
 fn new_pod_exists(bench: &Bench<'_>, before: &BTreeSet<String>) -> Result<Instant> {
-    wait_for("a new pod", REPLACED_LIMIT, || {
+    wait_for("a new pod", SAID_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?;
         let is_new = !uids(&pods).is_subset(before);
         is_new.then(Instant::now).ok_or("the same pods".to_owned())
