@@ -78,11 +78,13 @@ pub(super) fn take_over(
         return Ok(ensemble);
     };
     let members = newest_members(&ensemble, observed)?;
-    let voters = members.iter().flat_map(|members| &members.voters);
-    let highest = voters.copied().chain([ensemble.replicas]).max();
-    // Nobody knows whose data is on a volume without a note. One that nobody needs is no matter.
-    let unknown =
-        volumes().any(|(id, volume)| volume.origin.ensemble_id.is_none() && Some(*id) <= highest);
+    // Nobody knows whose data is on a volume without a note. That matters only where its server starts with a vote.
+    // Any other, such as one that was being added, joins like a new voter, and refuses data of another ensemble.
+    let votes = |id: &u8| match &members {
+        Some(members) => members.voters.contains(id),
+        None => *id <= ensemble.replicas,
+    };
+    let unknown = volumes().any(|(id, volume)| volume.origin.ensemble_id.is_none() && votes(id));
     if ids.len() > 1 || unknown {
         return Err(Hindrance::Unclear(disagreement(&ensemble, observed)));
     }

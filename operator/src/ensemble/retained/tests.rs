@@ -73,7 +73,8 @@ fn a_recreated_ensemble_has_the_id_and_the_members_of_its_volumes() {
         (3, left(&all)),
         (3, one_lost),
         (1, left(&all)),
-        (3, with_former),
+        (3, with_former.clone()),
+        (5, with_former),
     ] {
         let taken = take_over(new(replicas), &observed).unwrap();
         assert_eq!(taken.ensemble_id, OLD);
@@ -108,9 +109,14 @@ fn volumes_of_several_ensembles_are_for_a_person_to_sort() {
     let unknown = left(&[(1, known()), (2, Origin::default()), (3, known())]);
     let why = unclear(3, &unknown);
     assert!(why.contains("data-demo-voter-1 does not say"), "{why}");
-    // Five are wanted, and the fifth finds a volume that nobody knows.
-    let fifth = left(&[(1, known()), (2, known()), (5, Origin::default())]);
+    // Without noted members, all voters of the spec start with a vote.
+    let no_members = Origin {
+        members: None,
+        ..known()
+    };
+    let fifth = left(&[(1, no_members), (5, Origin::default())]);
     unclear(5, &fifth);
+    take_over(new(3), &fifth).unwrap();
 }
 
 #[test]

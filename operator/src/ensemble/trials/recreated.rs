@@ -83,6 +83,34 @@ async fn it_has_its_data_with_fewer_volumes_and_other_numbers_of_voters() {
 }
 
 #[tokio::test]
+async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
+    for (replicas, rounds) in [5, 1]
+        .into_iter()
+        .flat_map(|n| (1..25).map(move |r| (n, r)))
+    {
+        let (world, uid) = formed().await;
+        world.cluster().store.change("zkensembles", NAME, |object| {
+            object["spec"]["voters"]["replicas"] = json!(replicas);
+        });
+        let operator = super::neighbours::operator(&world, "quorate-operator", "image:1").await;
+        super::neighbours::work(&world, &[&operator], rounds).await;
+        let before = world.cluster().servers.acknowledged.clone();
+        recreate(&world, |_| {});
+        super::neighbours::work(&world, &[&operator], 100).await;
+        let case = format!("{replicas} voters, deleted after {rounds} reconciles");
+        let ready = condition(&world, "Ready");
+        assert_eq!(ready[0], "True", "{case}: {ready:?}");
+        let cluster = world.cluster();
+        assert_eq!(
+            text(cluster.ensemble(), "/status/ensembleId"),
+            uid,
+            "{case}"
+        );
+        assert!(cluster.servers.acknowledged.starts_with(&before), "{case}");
+    }
+}
+
+#[tokio::test]
 async fn nothing_is_created_while_the_volumes_are_of_several_ensembles() {
     let (world, _) = formed().await;
     recreate(&world, |_| {});
