@@ -102,7 +102,7 @@ pub enum Input {
         /// The tree, built with [`crate::RecoveryBuilder`].
         database: Box<Database>,
     },
-    /// Some bytes of a long packet came over a quorum connection, and not all of it: a sign of life.
+    /// Part of a long packet or of a snapshot passed over a quorum connection: a sign of life.
     LinkBytes {
         /// Over which connection.
         link: LinkId,

@@ -4,6 +4,7 @@
 
 mod leader_side;
 mod learner_side;
+pub(crate) mod snapshot;
 
 use std::io;
 use std::pin::pin;
@@ -18,6 +19,7 @@ use tracing::debug;
 use zk_core::{Input, LinkId};
 use zk_wire::quorum::{From, Packet};
 
+use self::snapshot::Activity;
 use crate::messages::PeerMessage;
 use crate::metrics::Summary;
 

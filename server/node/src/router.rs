@@ -15,7 +15,6 @@ use zk_core::{
 use zk_wire::client::OpCode;
 use zk_wire::membership::{HostPort, ServerSpec};
 use zk_wire::quorum::Packet;
-use zk_wire::snapshot::SNAP_SIGNATURE;
 use zk_wire::{Sid, Zxid};
 
 use crate::client_port::{Client, OUTBOX_MAX_BYTES, tell_closed};
@@ -30,6 +29,7 @@ use crate::metrics::Limit;
 use crate::monitor::Monitor;
 use crate::nonce;
 use crate::outbox::Outbox;
+use crate::quorum_port::snapshot::{self, Activity};
 use crate::quorum_port::{Dial, LeaderSide, LearnerSide};
 use crate::repeated::Repeated;
 use crate::traces::{Answered, Writes};
@@ -256,10 +256,9 @@ impl Router {
             }
             Output::SnapshotToLink { link, state } => {
                 self.send_packet(link, &Packet::Snap(state.last_applied()));
-                if let Some(outbox) = self.links.get(&link) {
-                    let mut signature = zk_wire::jute::Writer::with_capacity(14);
-                    signature.string(SNAP_SIGNATURE);
-                    outbox.push_stream(state.snapshot().chain([signature.into_bytes()]));
+                if let (Some(outbox), Some(peers)) = (self.links.get(&link), &self.peers) {
+                    let activity = Activity::new(link, peers.learner.to_core.clone());
+                    outbox.push_stream(snapshot::pieces(&state, activity));
                 }
             }
             Output::CloseLink { link, why } => {

@@ -3,20 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use tokio::io::AsyncRead;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
-use zk_core::{Database, Input, LinkId, RecoveryBuilder};
-use zk_wire::Zxid;
+use zk_core::{Input, LinkId};
 use zk_wire::membership::HostPort;
 use zk_wire::quorum::{From, Packet};
-use zk_wire::recovery::RecoverySink;
-use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
 
-use super::{LINK_QUEUE_MAX_BYTES, carry, next_of_link, part, read_more};
+use super::{Activity, LINK_QUEUE_MAX_BYTES, carry, next_of_link, part, snapshot};
 use crate::messages::PeerMessage;
 use crate::metrics::Summary;
 use crate::nonce;
@@ -208,7 +205,9 @@ impl LearnerSide {
             let next = next_of_link(of_link, reader, &mut buf, From::Leader, self.field_len_max);
             let packet = next.await?;
             let input = if let Packet::Snap(zxid) = packet {
-                let database = read_snapshot(reader, &mut buf, zxid, self.field_len_max).await?;
+                let activity = Activity::new(link, self.to_core.clone());
+                let database =
+                    snapshot::receive(reader, &mut buf, zxid, self.field_len_max, activity).await?;
                 Input::LeaderSnapshot {
                     link,
                     zxid,
@@ -222,49 +221,9 @@ impl LearnerSide {
     }
 }
 
-/// Reads a snapshot stream with its signature and builds the tree as it comes.
-async fn read_snapshot<R: AsyncRead + Unpin>(
-    reader: &mut R,
-    buf: &mut BytesMut,
-    zxid: Zxid,
-    field_len_max: usize,
-) -> Result<Box<Database>, String> {
-    let mut parser = BodyParser::new(field_len_max);
-    let mut builder = RecoveryBuilder::new();
-    builder.begin(zxid);
-    loop {
-        match parser
-            .next(buf)
-            .map_err(|e| format!("snapshot stream: {e}"))?
-        {
-            Progress::NeedMore => read_more(reader, buf).await?,
-            Progress::Item(item) => builder.item(item)?,
-            Progress::End => break,
-        }
-    }
-    let len = 4 + SNAP_SIGNATURE.len();
-    while buf.len() < len {
-        read_more(reader, buf).await?;
-    }
-    if buf.get(4..len) != Some(SNAP_SIGNATURE.as_bytes()) {
-        return Err("the snapshot stream does not end with its signature".into());
-    }
-    buf.advance(len);
-    builder.into_database()
-}
-
 #[cfg(test)]
 mod tests {
-    use bytes::{BufMut, Bytes};
-
     use super::*;
-
-    fn stream(signature: &str) -> BytesMut {
-        let mut raw: BytesMut = Database::new().snapshot().flatten().collect();
-        raw.put_u32(10);
-        raw.put(signature.as_bytes());
-        raw
-    }
 
     fn side() -> LearnerSide {
         LearnerSide {
@@ -313,25 +272,5 @@ mod tests {
         let start = Instant::now();
         assert!(side().connect(&leader).await.is_err());
         assert!(start.elapsed() < SILENCE_MAX);
-    }
-
-    #[tokio::test]
-    async fn a_snapshot_stream_needs_its_signature() {
-        let more = Bytes::from_static(b"next packet");
-        let mut raw = stream(SNAP_SIGNATURE);
-        raw.put(more.clone());
-        let mut buf = BytesMut::new();
-        let mut source: &[u8] = &raw;
-        let database = read_snapshot(&mut source, &mut buf, Zxid::from_u64(7), 4096)
-            .await
-            .unwrap();
-        assert_eq!(database.last_applied(), Zxid::from_u64(7));
-        assert_eq!(buf, more);
-        let mut bad = stream("BenWasNot!");
-        assert!(
-            read_snapshot(&mut &b""[..], &mut bad, Zxid::ZERO, 4096)
-                .await
-                .is_err()
-        );
     }
 }
