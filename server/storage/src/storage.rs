@@ -413,6 +413,8 @@ impl<F: Fs> Storage<F> {
         let Some(factor) = self.config.diff_factor else {
             return Ok(None);
         };
+        // A file that is purged between listing and opening would look like a disk error.
+        let _no_purge = self.generation.lock();
         let snapshots = files::snapshots(&self.fs, &self.dirs.snap)?;
         let newest = match snapshots.first() {
             Some(name) => {

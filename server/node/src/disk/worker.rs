@@ -236,12 +236,13 @@ impl Worker {
     /// Writes a snapshot on a thread of its own; one at a time, as the next one is only better.
     fn save(&self, state: &Database) -> Result<(), WorkError> {
         let zxid = state.last_applied();
-        let body = Paced::new(state.snapshot());
-        let job = (self.storage).snapshot_job(zxid, body, (zxid, state.digest()))?;
+        // First, because a new job would wait until the previous one has purged.
         if self.saving.swap(true, Ordering::AcqRel) {
             info!("snapshot {zxid} skipped: the previous snapshot is still being written");
             return Ok(());
         }
+        let body = Paced::new(state.snapshot());
+        let job = (self.storage).snapshot_job(zxid, body, (zxid, state.digest()))?;
         let (saving, monitor) = (self.saving.clone(), self.monitor.clone());
         std::thread::Builder::new()
             .name("quorate-snapshot".into())
