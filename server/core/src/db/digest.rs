@@ -3,6 +3,9 @@
 
 use zk_wire::StatPersisted;
 
+/// Most bytes of a node that are copied to be hashed in one piece.
+const JOINED_MAX: usize = 384;
+
 /// CRC-32 of one node; 0 for the nodes below `/zookeeper`, which servers change on their own.
 pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if path.starts_with("/zookeeper/") {
@@ -20,17 +23,43 @@ pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted)
         to.copy_from_slice(&from.to_be_bytes());
     }
     owner.copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
-    let mut crc = crc32fast::Hasher::new();
-    crc.update(if path == "/" { b"" } else { path.as_bytes() });
-    crc.update(data.unwrap_or_default());
-    crc.update(&fields);
-    crc.finalize()
+    let path = if path == "/" { b"" } else { path.as_bytes() };
+    crc_of([path, data.unwrap_or_default(), &fields])
+}
+
+/// CRC-32 of the parts, one behind the other. The library uses the processor's instruction only from 128 bytes on,
+/// so short parts are joined first.
+fn crc_of(parts: [&[u8]; 3]) -> u32 {
+    let mut buffer = [0; JOINED_MAX];
+    let len = parts.iter().map(|part| part.len()).sum();
+    let Some(joined) = buffer.get_mut(..len) else {
+        let mut crc = crc32fast::Hasher::new();
+        for part in parts {
+            crc.update(part);
+        }
+        return crc.finalize();
+    };
+    let mut rest = &mut *joined;
+    for part in parts {
+        let (to, behind) = rest.split_at_mut(part.len());
+        to.copy_from_slice(part);
+        rest = behind;
+    }
+    crc32fast::hash(joined)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::db::Database;
+
+    #[test]
+    fn short_and_long_parts_have_the_crc_of_their_concatenation() {
+        for len in 0..2 * JOINED_MAX {
+            let parts: [&[u8]; 3] = [b"/path", &vec![7; len], b"stat"];
+            assert_eq!(crc_of(parts), crc32fast::hash(&parts.concat()), "{len}");
+        }
+    }
 
     #[test]
     fn the_values_that_apache_computes() {

@@ -119,6 +119,10 @@ impl Iterator for SnapshotPieces {
                 Next::Nothing => return Some(to.finish()),
             };
             if to.len() >= self.piece_len && !matches!(next, Next::Nothing) {
+                if let Next::Nodes { level, from } = &next {
+                    // A write to a page that this copy still shares would duplicate it.
+                    self.of.tree.release_before(*level, from);
+                }
                 self.next = next;
                 return Some(to.into_piece());
             }
@@ -149,6 +153,20 @@ impl Database {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_snapshot_does_not_keep_the_nodes_that_it_has_written() {
+        let mut db = Database::new();
+        for node in 0..20_000 {
+            db.add(&format!("/{node}"), None, 1, StatPersisted::default());
+        }
+        let whole = db.snapshot().in_pieces_of(usize::MAX).next().unwrap();
+        let mut pieces = db.snapshot().in_pieces_of(whole.len() / 10);
+        let mut written: Vec<Bytes> = pieces.by_ref().take(9).collect();
+        assert!(pieces.of.tree.len() < 2_500, "{}", pieces.of.tree.len());
+        written.extend(pieces);
+        assert_eq!(written.concat(), whole);
+    }
 
     #[test]
     fn many_sessions_are_many_pieces_of_the_same_body() {

@@ -6,6 +6,9 @@
 use super::node::{Data, Encoded, Head, Node};
 use super::paged::{Begin, Filling, Iter, PagedMap};
 
+/// More siblings than this are counted by a search for the last one.
+const COUNTED_ONE_BY_ONE: u32 = 32;
+
 /// The nodes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tree {
@@ -176,7 +179,8 @@ impl Tree {
                 return Ok(());
             };
             let (mut prefix, mut children) = (Vec::new(), 0);
-            for entry in nodes.iter() {
+            let mut entries = nodes.iter();
+            while let Some(entry) = entries.next() {
                 if children == 0 || !entry.begins_with(&prefix) {
                     if !set_children(parents, &prefix, children) {
                         return Err(orphans(&prefix));
@@ -187,6 +191,13 @@ impl Tree {
                     children = 0;
                 }
                 children += 1;
+                if children == COUNTED_ONE_BY_ONE {
+                    // No path has this byte, so it is behind all siblings.
+                    let behind = [prefix.as_slice(), &[u8::MAX]].concat();
+                    let all = nodes.rank(&behind) - nodes.rank(&prefix);
+                    children = u32::try_from(all).unwrap_or(u32::MAX);
+                    entries = nodes.iter_from(&behind);
+                }
             }
             if !set_children(parents, &prefix, children) {
                 return Err(orphans(&prefix));
@@ -233,8 +244,46 @@ impl Tree {
             .map(|entry| (entry.text_from(0), Node::decode(&entry).0))
     }
 
+    /// Drops the pages before `path` of this depth, and all nearer to the root. For a copy that is read once.
+    pub(super) fn release_before(&mut self, level: usize, path: &[u8]) {
+        let above = self.levels.iter_mut().take(level);
+        for map in above.filter(|map| map.len() > 0) {
+            *map = PagedMap::default();
+        }
+        if let Some(map) = self.levels.get_mut(level) {
+            map.release_before(path);
+        }
+    }
+
     /// The nodes of one depth from `path` on; `None` when there are none so deep.
     pub(super) fn level(&self, level: usize, path: &[u8]) -> Option<Iter<'_>> {
         Some(self.levels.get(level)?.iter_from(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::StatPersisted;
+
+    use super::*;
+
+    #[test]
+    fn a_loaded_tree_counts_few_and_many_children() {
+        let mut planting = Planting::default();
+        let head = Head::new("", None, 1, StatPersisted::default());
+        let counts = (0..70).chain([5_000]);
+        assert!(planting.add("", &head, None));
+        for count in counts.clone() {
+            assert!(planting.add(&format!("/{count}"), &head, None));
+            for child in 0..count {
+                assert!(planting.add(&format!("/{count}/\u{10ffff}{child}"), &head, None));
+            }
+        }
+        let tree = planting.finish().unwrap();
+        let children = |path: &str| tree.node(path).unwrap().head.children;
+        assert_eq!(children("/"), 71);
+        for count in counts {
+            assert_eq!(children(&format!("/{count}")), count);
+        }
     }
 }

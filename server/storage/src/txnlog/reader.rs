@@ -232,7 +232,7 @@ impl<F: Fs> LogReader<F> {
             if chunk.is_empty() {
                 return Ok(rest);
             }
-            match chunk.iter().rposition(|b| *b != 0) {
+            match last_nonzero(chunk) {
                 None => zeros = zeros.saturating_add(got),
                 Some(last) => {
                     let len = rest.len().saturating_add(zeros).saturating_add(got);
@@ -261,6 +261,14 @@ impl<F: Fs> LogReader<F> {
     fn corrupt(&self, why: &str) -> StorageError {
         StorageError::corrupt(&self.path, self.offset, why)
     }
+}
+
+fn last_nonzero(bytes: &[u8]) -> Option<usize> {
+    // Preallocated space is many megabytes of zeros. A loop without an early exit is vectorized.
+    if bytes.iter().fold(0, |all, byte| all | byte) == 0 {
+        return None;
+    }
+    bytes.iter().rposition(|byte| *byte != 0)
 }
 
 /// The bytes of a file from `offset` on, those from `disk_from` on as the disk has them.

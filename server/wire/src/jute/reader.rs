@@ -92,15 +92,20 @@ impl Reader {
     /// # Errors
     /// A length below -1, above the limit, or past the end of the input.
     pub fn buffer(&mut self) -> Result<Option<Bytes>, DecodeError> {
+        self.field_len()?.map(|len| self.take(len)).transpose()
+    }
+
+    /// Reads the length of a buffer or string; `None` is null.
+    fn field_len(&mut self) -> Result<Option<usize>, DecodeError> {
         let len = self.i32()?;
         if len == -1 {
             return Ok(None);
         }
-        let len = usize::try_from(len)
+        usize::try_from(len)
             .ok()
             .filter(|n| *n <= self.field_len_max)
-            .ok_or(DecodeError::UnreasonableLength(i64::from(len)))?;
-        self.take(len).map(Some)
+            .map(Some)
+            .ok_or(DecodeError::UnreasonableLength(i64::from(len)))
     }
 
     /// Reads a `ustring`; `None` is null. Malformed UTF-8 becomes U+FFFD, as in Java.
@@ -108,7 +113,12 @@ impl Reader {
     /// # Errors
     /// As [`Reader::buffer`].
     pub fn string(&mut self) -> Result<Option<String>, DecodeError> {
-        Ok(self.buffer()?.map(|raw| text(&raw)))
+        let Some(len) = self.field_len()? else {
+            return Ok(None);
+        };
+        let text = text(self.rest.get(..len).ok_or(DecodeError::UnexpectedEnd)?);
+        bytes::Buf::advance(&mut self.rest, len);
+        Ok(Some(text))
     }
 
     /// Reads a `ustring` that must not be null.

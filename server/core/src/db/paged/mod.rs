@@ -124,6 +124,11 @@ impl PagedMap {
         true
     }
 
+    /// Drops the pages that lie before the page of this key.
+    pub(crate) fn release_before(&mut self, key: &[u8]) {
+        self.len -= release_before(&mut self.root, key);
+    }
+
     /// Changes the root, after copying it if a copy of the map has it, too.
     fn change<T>(&mut self, change: impl FnOnce(&mut Tree) -> T) -> T {
         change(Arc::make_mut(&mut self.root))
@@ -250,6 +255,27 @@ impl Tree {
             }
         }
     }
+}
+
+/// Returns the number of entries that were dropped.
+fn release_before(tree: &mut Arc<Tree>, key: &[u8]) -> u64 {
+    if matches!(**tree, Tree::Leaf(_)) {
+        return 0;
+    }
+    let Tree::Inner(inner) = Arc::make_mut(tree) else {
+        return 0;
+    };
+    let at = inner.place(key);
+    let dropped: u64 = inner.parts.drain(..at).map(|part| part.len).sum();
+    if at > 0 {
+        inner.bounds = inner.bounds.part(at..inner.bounds.len());
+    }
+    let Some(first) = inner.parts.first_mut() else {
+        return dropped;
+    };
+    let below = release_before(&mut first.tree, key);
+    first.len -= below;
+    dropped + below
 }
 
 /// Splits a page that has too much.

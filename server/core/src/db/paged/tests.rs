@@ -200,3 +200,21 @@ fn count_shared(a: &Arc<Tree>, b: &Arc<Tree>, shared: &mut (usize, usize)) {
         }
     }
 }
+
+#[test]
+fn a_copy_releases_what_is_before_a_key_and_keeps_the_rest() {
+    let (mut map, mut model) = (PagedMap::default(), Model::new());
+    let (mut dice, mut next) = (Dice(5), 0);
+    for _ in 0..20_000 {
+        change(&mut map, &mut model, &mut dice, &mut next);
+    }
+    let mut copy = map.clone();
+    for key in model.keys().step_by(211) {
+        copy.release_before(key);
+        assert!(copy.rank(key) < 100, "more than a page is left");
+        let first = copy.iter().next().unwrap().key();
+        assert!(first <= *key);
+        assert_same(&copy, &model.clone().split_off(&first));
+    }
+    assert_same(&map, &model);
+}
