@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use tempfile::TempDir;
 
 use super::options::Options;
 use super::space::{Keeper, Space};
@@ -36,6 +37,8 @@ pub struct Fleet {
     /// The servers.
     pub ensemble: Ensemble,
     keeper: Keeper,
+    /// Removed after the servers have stopped.
+    _logs: Option<TempDir>,
 }
 
 /// What the servers took so far.
@@ -81,17 +84,26 @@ impl Fleet {
         let heap = HEAP_MIB + nodes_max * HEAP_KIB_PER_NODE / 1024;
         let heap = format!("-Xmx{}m", options.heap.unwrap_or(heap));
         let kinds = vec![turn.kind; turn.servers];
+        let logs = options.log_directory.as_ref().map(TempDir::new_in);
+        let logs = logs
+            .transpose()
+            .context("cannot write to --log-directory")?;
         let ensemble = Ensemble::placed(&kinds, &settings, |server| {
+            let own = |logs: &TempDir| logs.path().join(server.id.to_string());
+            server.data_log_directory = logs.as_ref().map(own);
             server.give_java_options(vec![heap.clone()]);
         })?;
         let data = || ensemble.servers.iter().map(Server::data_directory);
         for directory in data() {
             turn.trees.plant(nodes, options.data, &directory)?;
         }
-        let directories = data().map(|data| data.join("version-2")).collect();
+        let servers = ensemble.servers.iter();
+        let directories = data().chain(servers.filter_map(|s| s.data_log_directory.clone()));
+        let directories = directories.map(|data| data.join("version-2")).collect();
         let mut fleet = Self {
             keeper: Keeper::new(Space::new(directories, options.space << 30)),
             ensemble,
+            _logs: logs,
         };
         fleet.ensemble.start_all()?;
         fleet.ensemble.wait_serving()?;

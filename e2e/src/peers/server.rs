@@ -58,6 +58,10 @@ pub struct Server {
     pub observer: bool,
     /// A further address for its peers (`multiAddress.enabled`).
     pub second_host: Option<Ipv4Addr>,
+    /// Where its transaction log is (`dataLogDir`), if not in the data directory.
+    pub data_log_directory: Option<PathBuf>,
+    /// Whether it starts with the lowest processor priority.
+    pub low_priority: bool,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
     directory: PathBuf,
@@ -85,6 +89,8 @@ impl Server {
             ports,
             observer: false,
             second_host: None,
+            data_log_directory: None,
+            low_priority: false,
             host: Ipv4Addr::LOCALHOST,
             namespace: None,
             directory,
@@ -145,6 +151,10 @@ impl Server {
         );
         writeln!(text, "admin.serverPort={}", self.ports.admin)?;
         writeln!(text, "admin.serverAddress={}", self.host)?;
+        if let Some(directory) = &self.data_log_directory {
+            fs::create_dir_all(directory.join("version-2"))?;
+            writeln!(text, "dataLogDir={}", directory.display())?;
+        }
         if self.observer {
             text.push_str("peerType=observer\n");
         }
@@ -214,6 +224,9 @@ impl Server {
                 fs::remove_file(path)?;
             }
         }
+        if let Some(directory) = &self.data_log_directory {
+            fs::remove_dir_all(directory)?;
+        }
         fs::create_dir_all(self.data_directory())?;
         Ok(())
     }
@@ -244,7 +257,11 @@ impl Server {
             Kind::Quorate => quorate::command(&self.config_path(), &self.properties)?,
         };
         if let Some(namespace) = &self.namespace {
-            command = inside(namespace, &command);
+            let network = format!("--net={}", namespace.display());
+            command = through("nsenter", &network, &command);
+        }
+        if self.low_priority {
+            command = through("nice", "-n19", &command);
         }
         command.current_dir(&self.directory);
         self.process = Some(Process::start(&mut command, &self.log_path())?);
@@ -352,20 +369,20 @@ impl Server {
     }
 }
 
-/// The same command in a network namespace; it runs under the process id that is started.
-fn inside(namespace: &Path, command: &Command) -> Command {
-    let mut inside = Command::new("nsenter");
-    inside
-        .arg(format!("--net={}", namespace.display()))
+/// The same command, started by a program that then becomes it.
+fn through(program: &str, option: &str, command: &Command) -> Command {
+    let mut outer = Command::new(program);
+    outer
+        .arg(option)
         .arg(command.get_program())
         .args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
-            Some(value) => inside.env(name, value),
-            None => inside.env_remove(name),
+            Some(value) => outer.env(name, value),
+            None => outer.env_remove(name),
         };
     }
-    inside
+    outer
 }
 
 fn tail(log: &Path) -> String {

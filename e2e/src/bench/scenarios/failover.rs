@@ -51,7 +51,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
             charts,
         });
 
-        let follower = replace_a_follower(&mut fleet, leader)?;
+        let follower = replace_a_follower(&mut fleet, leader, options.nice_follower)?;
         let meter = Meter::new(&mut fleet)?;
         let mut record = Record::new(SLICE)?;
         // Not a scoped thread: a failed request must not wait for the limit.
@@ -81,12 +81,13 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
 }
 
 /// Restarts a follower with an empty data directory; returns its client address.
-fn replace_a_follower(fleet: &mut Fleet, leader: u8) -> Result<SocketAddr> {
+fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Result<SocketAddr> {
     let mut servers = fleet.ensemble.servers.iter_mut();
     let follower = servers.find(|server| server.id != leader);
     let follower = follower.context("there is no follower")?;
     follower.kill()?;
     follower.empty()?;
+    follower.low_priority = low_priority;
     std::fs::create_dir(follower.data_directory().join("version-2"))?;
     // Freeing its files is work of the shared disk that a new machine would not cause.
     rustix::fs::syncfs(std::fs::File::open(follower.data_directory())?)?;
