@@ -1,15 +1,14 @@
 //! The released names in `e2e/released` still exist. The server's own tests cover its routes, metrics and files.
 
-use std::fs;
 use std::process::Command;
 
-use quorate_e2e::{docs, shell};
+use quorate_e2e::{monitoring, shell};
 use serde_json::Value;
 
 use crate::built;
 
 fn read(path: &str) -> String {
-    fs::read_to_string(docs::root().join(path)).expect(path)
+    monitoring::text(path).unwrap()
 }
 
 /// The schema of a field such as `spec.listeners.name`.

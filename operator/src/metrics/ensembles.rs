@@ -80,7 +80,7 @@ impl Family {
             Self::ReplicasWanted => "Servers that the spec wants",
             Self::ReplicasReady => "Servers that serve clients, of those that the spec wants",
             Self::OperationInProgress => "1 while this operation is in progress",
-            Self::Waiting => "1 while the operator waiting for this reason before its next step",
+            Self::Waiting => "1 while the operator is waiting for this reason before its next step",
             Self::Suspended => "1 while spec.suspend is set",
             Self::CertificateNotBefore => {
                 "Begin of the validity of the servers' certificate, unix time"

@@ -45,7 +45,9 @@ pub(super) async fn answer(monitor: &Monitor, word: &'static str, asker: Asker) 
     if !allows(monitor, word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
-    monitor.refresh().await;
+    if !matches!(word, "ruok" | "gtmk" | "stmk" | "envi") {
+        monitor.refresh().await;
+    }
     let published = monitor.published();
     let read_only = published.status.read_only;
     let serving = published.status.serving || read_only;
