@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::built;
 
 fn read(path: &str) -> String {
-    monitoring::text(path).unwrap()
+    monitoring::text(path).expect(path)
 }
 
 /// The schema of a field such as `spec.listeners.name`.
