@@ -10,7 +10,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::{DecodeError, Epoch, Id, Sid, Xid, Zxid};
 
 use crate::config::Credentials;
-use crate::db::{Database, Entry, Recovery};
+use crate::db::{Database, Entry, Recent, Recovery};
 pub use crate::request::auth::NONCE_LEN;
 use crate::sasl::Judged;
 use crate::status::{ElectionCause, PeerEvent};
@@ -397,11 +397,11 @@ pub enum Output {
 #[derive(Debug)]
 pub struct Discarded {
     _database: Box<Database>,
-    _recent: VecDeque<Entry>,
+    _recent: VecDeque<Recent>,
 }
 
 impl Discarded {
-    pub(crate) fn new(database: Database, recent: VecDeque<Entry>) -> Self {
+    pub(crate) fn new(database: Database, recent: VecDeque<Recent>) -> Self {
         Self {
             _database: Box::new(database),
             _recent: recent,

@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use crate::config::MemoryLimits;
 
 /// Most bytes of the committed log in memory. A learner that is further behind is synchronized from the disk.
-const HISTORY_MAX: u64 = 16 << 20;
+const HISTORY_MAX: u64 = 8 << 20;
 
 /// The memory that is assumed where the system does not tell, bytes.
 const UNTOLD: u64 = 1 << 30;
@@ -53,7 +53,7 @@ impl Shares {
             requests_bytes: eighth,
             watches_bytes: settings.watches_bytes.unwrap_or(eighth),
             sessions: settings.sessions.unwrap_or(memory / PER_SESSION),
-            history_bytes: (memory / 64).min(HISTORY_MAX),
+            history_bytes: (memory / 128).min(HISTORY_MAX),
         }
     }
 }

@@ -264,7 +264,8 @@ impl Packet {
         let mut r = Reader::new(buf.split_to(len).freeze(), field_len_max);
         let kind = r.i32()?;
         let zxid = Zxid::from_wire(r.i64()?);
-        let data = r.buffer()?;
+        // A slice would keep the whole read buffer for as long as its transaction is kept.
+        let data = r.buffer()?.map(|data| Bytes::copy_from_slice(&data));
         let auth = r.vector(Id::decode)?;
         Self::from_parts(side, kind, zxid, data, auth).map(Some)
     }

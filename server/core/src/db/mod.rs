@@ -26,7 +26,7 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
-pub use recovery::{COMMITTED_LOG_LEN, Entry, Recovery, RecoveryBuilder, Trust};
+pub use recovery::{COMMITTED_LOG_LEN, Entry, Recent, Recovery, RecoveryBuilder, Trust};
 
 pub(crate) use digest::node_digest;
 pub(crate) use node::{Node, container_owner, owner_session, ttl_of, ttl_owner};

@@ -30,10 +30,28 @@ impl Entry {
     pub fn zxid(&self) -> Zxid {
         self.txn.header.zxid
     }
+}
 
-    /// About how many bytes it takes: paths and data are there twice, encoded and decoded.
+/// An applied transaction as it is kept for learners: encoded only, and in an allocation of its exact size.
+#[derive(Debug, Clone)]
+pub struct Recent {
+    zxid: Zxid,
+    pub(crate) raw: Bytes,
+}
+
+impl Recent {
+    pub(crate) fn new(zxid: Zxid, raw: &[u8]) -> Self {
+        let raw = Bytes::copy_from_slice(raw);
+        Self { zxid, raw }
+    }
+
+    pub(crate) fn zxid(&self) -> Zxid {
+        self.zxid
+    }
+
+    /// How many bytes it takes.
     pub(crate) fn memory(&self) -> usize {
-        size_of::<Self>() + 2 * self.raw.len()
+        size_of::<Self>() + self.raw.len()
     }
 }
 
@@ -43,9 +61,9 @@ pub const COMMITTED_LOG_LEN: usize = 500;
 /// Adds a transaction to the newest ones, and forgets the oldest while they are too many; `bytes` is what they
 /// take. The last one stays whatever its size.
 pub(crate) fn keep_recent(
-    recent: &mut VecDeque<Entry>,
+    recent: &mut VecDeque<Recent>,
     bytes: &mut usize,
-    entry: Entry,
+    entry: Recent,
     limits: HistoryLimits,
 ) {
     *bytes += entry.memory();
@@ -77,7 +95,7 @@ pub struct Recovery {
     /// Snapshot and all of the log, the uncommitted tail included.
     pub database: Database,
     /// The newest transactions, oldest first, for DIFF.
-    pub recent: VecDeque<Entry>,
+    pub recent: VecDeque<Recent>,
     /// Content of `acceptedEpoch`.
     pub accepted_epoch: Epoch,
     /// Content of `currentEpoch`.
@@ -108,7 +126,7 @@ impl Trust {
 #[derive(Debug)]
 pub struct RecoveryBuilder {
     database: Database,
-    recent: VecDeque<Entry>,
+    recent: VecDeque<Recent>,
     recent_bytes: usize,
     recent_max: HistoryLimits,
     /// The snapshot that is being read.
@@ -240,7 +258,7 @@ impl RecoverySink for RecoveryBuilder {
                 ));
             }
         }
-        let entry = Entry { txn, raw };
+        let entry = Recent::new(zxid, &raw);
         let (recent, bytes) = (&mut self.recent, &mut self.recent_bytes);
         keep_recent(recent, bytes, entry, self.recent_max);
         Ok(())

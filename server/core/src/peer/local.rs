@@ -19,7 +19,7 @@ use super::turning::Turning;
 use super::worth::Worth;
 use crate::audit::Audited;
 use crate::config::PeerConfig;
-use crate::db::{CONFIG_PATH, Change, Database, Entry, Recovery, Trust, TxnOutcome};
+use crate::db::{CONFIG_PATH, Change, Database, Entry, Recent, Recovery, Trust, TxnOutcome};
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
@@ -203,9 +203,9 @@ impl Local {
     }
 
     /// Applies a committed transaction: state, events, replies.
-    pub(crate) fn apply_committed(&mut self, entry: Entry, out: &mut Outputs) {
-        self.apply(&entry, Way::Live, out);
-        self.history.push(entry);
+    pub(crate) fn apply_committed(&mut self, entry: &Entry, out: &mut Outputs) {
+        self.apply(entry, Way::Live, out);
+        self.history.push(Recent::new(entry.zxid(), &entry.raw));
         self.snapshot_if_due(out);
     }
 
@@ -277,11 +277,11 @@ impl Local {
     /// do not, until a leader is established. What never was is cut by its TRUNC or SNAP.
     pub(crate) fn take_ahead(&mut self, entry: Entry, out: &mut Outputs) {
         if self.cfg.bugs.answer_from_uncommitted() {
-            self.apply_committed(entry, out);
+            self.apply_committed(&entry, out);
             return;
         }
-        self.tail.push(entry.clone());
-        self.history.push(entry);
+        self.history.push(Recent::new(entry.zxid(), &entry.raw));
+        self.tail.push(entry);
         if self.tail.is_too_much() {
             // Nobody is told what came of it.
             self.clients.state_replaced(false, out);

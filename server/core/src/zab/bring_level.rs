@@ -36,10 +36,9 @@ impl Committed<'_> {
                     (Packet::Diff(end), self.last_zxid)
                 };
                 send(first);
-                let recent = local.history.after(has);
-                for entry in self.from_disk.iter().chain(recent) {
-                    let zxid = entry.zxid();
-                    let txn = entry.raw.clone();
+                let from_disk = self.from_disk.iter().map(|e| (e.zxid(), e.raw.clone()));
+                let recent = local.history.after(has).map(|e| (e.zxid(), e.raw.clone()));
+                for (zxid, txn) in from_disk.chain(recent) {
                     txns += 1;
                     bytes += txn.len() as u64;
                     send(Packet::Proposal { zxid, txn });

@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use zk_wire::Zxid;
 
 use crate::config::HistoryLimits;
-use crate::db::{Entry, keep_recent};
+use crate::db::{Recent, keep_recent};
 
 /// Applied transactions, oldest first, without gaps within an epoch.
 #[derive(Debug)]
 pub(crate) struct History {
-    recent: VecDeque<Entry>,
+    recent: VecDeque<Recent>,
     bytes: usize,
     max: HistoryLimits,
 }
@@ -30,7 +30,7 @@ pub(crate) enum SyncPlan {
 }
 
 impl History {
-    pub(crate) fn new(recent: VecDeque<Entry>, max: HistoryLimits) -> Self {
+    pub(crate) fn new(recent: VecDeque<Recent>, max: HistoryLimits) -> Self {
         let mut history = Self {
             recent: VecDeque::new(),
             bytes: 0,
@@ -42,7 +42,7 @@ impl History {
         history
     }
 
-    pub(crate) fn push(&mut self, entry: Entry) {
+    pub(crate) fn push(&mut self, entry: Recent) {
         keep_recent(&mut self.recent, &mut self.bytes, entry, self.max);
     }
 
@@ -59,14 +59,14 @@ impl History {
     }
 
     /// Forgets all; gives what that was.
-    pub(crate) fn take(&mut self) -> VecDeque<Entry> {
+    pub(crate) fn take(&mut self) -> VecDeque<Recent> {
         self.bytes = 0;
         std::mem::take(&mut self.recent)
     }
 
     /// The oldest that is kept.
     pub(crate) fn first(&self) -> Option<Zxid> {
-        self.recent.front().map(Entry::zxid)
+        self.recent.front().map(Recent::zxid)
     }
 
     /// Whether there is a history here, and it begins after `zxid`.
@@ -75,13 +75,15 @@ impl History {
     }
 
     /// Transactions after `zxid`.
-    pub(crate) fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Recent> {
         let from = self.recent.partition_point(|e| e.zxid() <= zxid);
         self.recent.range(from..)
     }
 
     fn knows(&self, zxid: Zxid) -> bool {
-        self.recent.binary_search_by_key(&zxid, Entry::zxid).is_ok()
+        self.recent
+            .binary_search_by_key(&zxid, Recent::zxid)
+            .is_ok()
     }
 
     /// Chooses how to synchronize a learner.
@@ -126,31 +128,13 @@ impl History {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-    use zk_wire::txn::{Txn, TxnBody, TxnHeader};
-    use zk_wire::{Epoch, SessionId, Xid};
+    use zk_wire::Epoch;
 
     use super::*;
 
     fn history(zxids: &[(u32, u32)]) -> History {
-        let entry = |(epoch, counter): &(u32, u32)| {
-            let zxid = Zxid::new(Epoch(*epoch), *counter);
-            let header = TxnHeader {
-                session: SessionId(1),
-                xid: Xid(0),
-                zxid,
-                time_ms: 0,
-            };
-            let txn = Txn {
-                header,
-                body: TxnBody::Error { code: -1 },
-                digest: None,
-            };
-            Entry {
-                txn,
-                raw: Bytes::new(),
-            }
-        };
+        let entry =
+            |&(epoch, counter): &(u32, u32)| Recent::new(Zxid::new(Epoch(epoch), counter), &[]);
         let max = HistoryLimits {
             len: 500,
             bytes: 32 << 20,
@@ -161,12 +145,7 @@ mod tests {
     #[test]
     fn large_transactions_push_out_others() {
         let mut h = history(&[(1, 1), (1, 2)]);
-        let large = |counter| {
-            let mut all = history(&[(1, counter)]).recent;
-            let mut entry = all.pop_back().unwrap();
-            entry.raw = vec![0; 5 << 20].into();
-            entry
-        };
+        let large = |counter| Recent::new(Zxid::new(Epoch(1), counter), &vec![0; 10 << 20]);
         (3..=9).for_each(|counter| h.push(large(counter)));
         assert_eq!((h.recent.len(), h.bytes >> 20), (3, 30));
         h.cut(Zxid::new(Epoch(1), 8));

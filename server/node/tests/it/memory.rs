@@ -2,6 +2,7 @@
 
 use zk_wire::client::Request;
 
+use crate::ensemble::{configs, leader_of, wait_equal};
 use crate::limits::{reached, server};
 use crate::process::{Server, metric, page, wait_for};
 use crate::raw_client::Client;
@@ -96,6 +97,32 @@ fn what_clients_held_is_given_back_when_they_are_gone() {
     wait_for("the memory of a hundred watches", || {
         (resident(&server) < before + 20).then_some(())
     });
+}
+
+#[test]
+fn writes_that_come_one_at_a_time_keep_no_read_buffers() {
+    // In memory: the time of so many flushes is not what is tested.
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let configs = configs(dir.path());
+    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    let follower = &servers[(leader_of(&servers) + 1) % servers.len()];
+    let mut client = Client::connect(&follower.client, None).unwrap();
+    let before: Vec<u64> = servers.iter().map(resident).collect();
+    // A page of memory for each would be 23 MiB.
+    for n in 0..6_000 {
+        assert_eq!(
+            client.create(&format!("/{n}"), b"data", 0).unwrap().error,
+            0
+        );
+    }
+    wait_equal(&servers);
+    for (server, before) in servers.iter().zip(before) {
+        let after = resident(server);
+        assert!(after < before + 15, "from {before} to {after} MiB");
+    }
 }
 
 #[test]

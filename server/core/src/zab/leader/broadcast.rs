@@ -367,7 +367,7 @@ impl Leading {
                 let session = entry.txn.header.session;
                 b.sessions.touch(session, timeout_ms, now.mono);
             }
-            local.apply_committed(entry, out);
+            local.apply_committed(&entry, out);
             let before = b.outstanding.len();
             b.outstanding.applied(zxid);
             let count = before.saturating_sub(b.outstanding.len());

@@ -269,7 +269,7 @@ impl Learner {
             self.touched.insert(entry.txn.header.session, timeout_ms);
         }
         let for_wards = self.master.is_some().then(|| entry.clone());
-        local.apply_committed(entry, out);
+        local.apply_committed(&entry, out);
         self.tell_if_it_differs(local, now, out);
         if let Some(entry) = for_wards {
             self.tell_wards(&entry, leader, local, out);
