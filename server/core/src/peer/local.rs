@@ -25,7 +25,7 @@ use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, Output, Outputs};
 use crate::request::order::Clients;
-use crate::session::{LocalSessions, LocalView, SessionIds};
+use crate::session::{LocalSessions, SessionIds};
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::history::History;
@@ -255,15 +255,6 @@ impl Local {
     /// Should this request fail, its client is told `code`.
     pub(crate) fn say_instead(&mut self, session: SessionId, xid: Xid, code: ErrorCode) {
         self.instead.insert((session, xid), code);
-    }
-
-    /// What this server knows of `session` alone.
-    pub(crate) fn view_of(&self, session: SessionId) -> LocalView {
-        LocalView {
-            me: self.cfg.sid,
-            enabled: self.cfg.sessions.local,
-            here: self.local_sessions.contains(session),
-        }
     }
 
     /// Local sessions end with the role under which they began.

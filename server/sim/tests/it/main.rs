@@ -72,6 +72,19 @@ fn seeds_with_reconfigurations_end_well() {
     }
 }
 
+/// The leader holds back a write of a local session, whose client then closes the session.
+#[test]
+fn a_write_that_waits_is_not_overtaken_by_the_close_of_its_local_session() {
+    let report = run_seed(&RunConfig {
+        servers: None,
+        reconfigs: None,
+        drills: None,
+        steps: 15_000,
+        ..config(2420, 3)
+    });
+    assert!(report.violation.is_none(), "{report:?}");
+}
+
 #[test]
 fn known_mistakes_of_reconfigurations_break_the_invariant_that_names_them() {
     for (bug, invariant) in [

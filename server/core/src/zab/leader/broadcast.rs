@@ -20,7 +20,7 @@ use crate::peer::local::{Local, ends_session};
 use crate::request::order::Returning;
 use crate::request::outstanding::Outstanding;
 use crate::request::prep::{Asker, Write, prepare};
-use crate::session::{SessionTracker, Standing};
+use crate::session::{LocalView, SessionTracker, Standing};
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::commit_packet;
@@ -236,7 +236,11 @@ impl Leading {
         })?;
         b.begin_session(&ask, now);
         let write = ask.write;
-        let view = local.view_of(ask.session);
+        let view = LocalView {
+            me: local.cfg.sid,
+            enabled: local.cfg.sessions.local,
+            here: ask.was_local,
+        };
         let mut standing = Standing::GOOD;
         match &write {
             Write::CloseSession => b.sessions.set_closing(ask.session),

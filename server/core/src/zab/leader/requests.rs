@@ -23,6 +23,9 @@ use crate::time::Now;
 pub(super) struct Ask {
     pub(super) owner: Owner,
     pub(super) session: SessionId,
+    /// Whether the session was a local one of this server when the request came. While the request waits for a
+    /// leadership transfer, a later one may close the session.
+    pub(super) was_local: bool,
     pub(super) xid: Xid,
     pub(super) auth: Vec<Id>,
     pub(super) write: Write,
@@ -34,6 +37,7 @@ impl Ask {
         Self {
             owner: Owner::Here,
             session,
+            was_local: false,
             xid: Xid(0),
             auth: Vec::new(),
             write,
@@ -68,6 +72,7 @@ impl Leading {
         let ask = Ask {
             owner: Owner::Here,
             session,
+            was_local: local.local_sessions.contains(session),
             xid,
             auth,
             write,
@@ -307,6 +312,7 @@ impl Leading {
             Ask {
                 owner,
                 session,
+                was_local: false,
                 xid,
                 auth,
                 write,
