@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
@@ -13,7 +13,7 @@ use super::plugin::plugin;
 use super::{ADMIN_PORT, Bench, as_before};
 use crate::kube::load::Load;
 use crate::kube::reach;
-use crate::kube::zke::{Zke, condition, pod_name, uid};
+use crate::kube::zke::{Zke, condition, pod_name, uid, uids};
 use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 4;
@@ -29,6 +29,9 @@ const LOST_LIMIT: Duration = Duration::from_secs(180);
 
 /// Until volumes that are deleted have gone.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
+
+/// Keeps a deleted claim, and so keeps its pod from being created again.
+const FINALIZER: &str = "quorate.dev/e2e";
 
 /// Writes, and gives what was acknowledged.
 fn write(bench: &Bench<'_>, base: &str) -> Result<BTreeMap<String, Vec<u8>>> {
@@ -119,9 +122,24 @@ pub(super) fn lose(zke: &Zke<'_>, lost: &[String]) -> Result<()> {
     };
     let before: Vec<_> = lost.iter().map(|pod| (pod, volume(pod))).collect();
     let claims: Vec<String> = lost.iter().map(|pod| claim_of(pod)).collect();
+    let patch_claims = |key: &str| {
+        let patch = json!({ "metadata": { key: [FINALIZER] } }).to_string();
+        let mut words = vec!["patch", "pvc", "--namespace", zke.namespace, "-p", &patch];
+        words.extend(claims.iter().map(String::as_str));
+        zke.kubectl.run(&words)
+    };
+    // Servers take seconds to stop. Until all have, no pod may get an empty volume and fill it from them.
+    patch_claims("finalizers")?;
     delete("pvc", &claims)?;
-    let pods: Vec<String> = zke.pods()?.iter().map(pod_name).collect();
-    delete("pod", &pods)?;
+    let pods = zke.pods()?;
+    delete("pod", &pods.iter().map(pod_name).collect::<Vec<_>>())?;
+    let stopped = wait_for("all servers to stop", GONE_LIMIT, || {
+        let now = zke.pods().map_err(|error| error.to_string())?;
+        let left = uids(&now).intersection(&uids(&pods)).count();
+        (left == 0).then_some(()).ok_or(format!("{left} still run"))
+    });
+    patch_claims("$deleteFromPrimitiveList/finalizers")?;
+    stopped?;
     // A pod that returns before its claim has gone keeps the volume.
     wait_for("the volumes to go", GONE_LIMIT, || {
         let kept = before.iter().filter(|(pod, uid)| volume(pod) == *uid);
