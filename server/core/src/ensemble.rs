@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
+use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::bugs::Bugs;
 
@@ -181,7 +181,13 @@ impl Ensemble {
         self.configs().all(|c| c.is_quorum(&sids))
     }
 
-    /// The same without what is proposed: a known mistake.
+    /// Whether a config is proposed, and that was in an earlier epoch than `epoch`.
+    pub(crate) fn was_proposed_before(&self, epoch: Epoch) -> bool {
+        let begin = Zxid::new(epoch, 0).to_wire();
+        self.proposed().is_some_and(|next| next.version < begin)
+    }
+
+    /// The same without what is proposed.
     pub(crate) fn without_proposed(&self) -> Self {
         Self {
             proposed: None,

@@ -237,7 +237,15 @@ impl Looking {
     fn tally(&mut self, ensemble: &Ensemble, now: Mono) -> Option<Outcome> {
         let with = self.cast(self.proposal);
         let leader = self.proposal.leader?;
-        let quorum = self.this_round.has_quorum(ensemble, with);
+        // A candidate of a later epoch knows better what became of a reconfiguration that is uncommitted here. It may
+        // win with this server's vote and without a quorum of that config, and then waits for this server to follow.
+        let epoch = self.proposal.epoch.filter(|_| leader != self.me);
+        let quorum = if epoch.is_some_and(|epoch| ensemble.was_proposed_before(epoch)) {
+            self.this_round
+                .has_quorum(&ensemble.without_proposed(), with)
+        } else {
+            self.this_round.has_quorum(ensemble, with)
+        };
         if quorum && self.this_round.is_unanimous(ensemble, with, self.lost) {
             return Some(Outcome {
                 vote: self.proposal,

@@ -267,3 +267,20 @@ fn rounds_in_which_nobody_is_elected_get_longer_up_to_16_seconds() {
     }
     assert_eq!(lengths[..6], [1000, 2000, 4000, 8000, 16_000, 16_000]);
 }
+
+#[test]
+fn an_uncommitted_config_of_an_earlier_epoch_keeps_no_voter_from_following() {
+    let version = 0x1_0000_0005;
+    for (own, other, elected) in [
+        (vote(1, 5, 1), vote(2, 6, 2), Some(2)),
+        (vote(1, 5, 1), vote(2, 6, 1), None),
+        (vote(1, 5, 2), vote(1, 5, 2), None),
+    ] {
+        let mut b = Bench::new(3, own);
+        b.ensemble
+            .propose(crate::ensemble::tests::members(&[2, 3], version));
+        b.hear(2, ServerState::Looking, other, 1);
+        let outcome = b.looking.tick(&b.ensemble, Mono::from_ms(210), &mut b.out);
+        assert_eq!(Bench::leader(outcome), elected, "{own:?} and {other:?}");
+    }
+}
