@@ -116,6 +116,23 @@ fn a_local_session_comes_back_to_its_server_only() {
 }
 
 #[test]
+fn the_timeout_of_a_local_session_counts_from_the_answer_to_its_reconnect() {
+    for (sid, slow) in [(3, &[1, 2][..]), (1, &[3])] {
+        let mut c = four(LOCAL);
+        let (old, session) = c.connect(sid, None);
+        slow.iter().for_each(|sid| c.pause(*sid));
+        c.send(sid, old, 1, create("/uncommitted", 0));
+        let (new, _) = c.connect(sid, Some(&session));
+        c.run(1200);
+        assert_eq!(c.take(new), [], "{sid}");
+        slow.iter().for_each(|sid| c.resume(*sid, |_| {}));
+        c.run(5900);
+        let got = c.take(new);
+        assert!(matches!(got[..], [Got::Frame(_)]), "{sid}: {got:?}");
+    }
+}
+
+#[test]
 fn the_clock_of_its_server_ends_a_local_session() {
     let mut c = four(LOCAL);
     let start = counter(&c);

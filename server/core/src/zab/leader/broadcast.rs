@@ -450,7 +450,9 @@ fn answer_sync(who: Syncing, b: &mut Broadcast, local: &mut Local, now: Now, out
         Syncing::Session(who) => {
             // Its client hears of it only now.
             let lives = b.sessions.touch(who.session, who.timeout_ms, now.mono)
-                || local.local_sessions.contains(who.session);
+                || local
+                    .local_sessions
+                    .touch(who.session, who.timeout_ms, now.mono);
             local.settle_session(who.conn, lives, out);
         }
         Syncing::Learner(link) => out.push(Output::ToLink {

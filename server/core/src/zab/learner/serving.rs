@@ -48,13 +48,13 @@ impl Learner {
                 let entry = decode(txn)?;
                 check_follows(local.last_logged, entry.zxid())?;
                 local.append(&entry, None, out);
-                self.apply(entry, Some(leader), local, now, out)
+                self.apply(&entry, Some(leader), local, now, out)
             }
             Packet::Inform { txn, .. } if self.observer => {
                 let entry = decode(txn)?;
                 check_follows(local.last_logged, entry.zxid())?;
                 local.append(&entry, None, out);
-                self.apply(entry, None, local, now, out)
+                self.apply(&entry, None, local, now, out)
             }
             Packet::Ping { zxid } => {
                 self.ping_wards(local, now, out);
@@ -78,7 +78,7 @@ impl Learner {
                 Ok(())
             }
             Packet::Sync => {
-                self.synced(local, out);
+                self.synced(local, now, out);
                 Ok(())
             }
             // As Apache does: what this server does not know is no reason to part.
@@ -87,7 +87,7 @@ impl Learner {
     }
 
     /// The oldest sync is through.
-    fn synced(&mut self, local: &mut Local, out: &mut Outputs) {
+    fn synced(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.syncs.pop_front() {
             Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
             Some(Syncing::Ward(link)) => self.ward_synced(link, out),
@@ -95,10 +95,12 @@ impl Learner {
                 let Some(who) = self.revalidations.synced(conn) else {
                     return;
                 };
-                let goes_on = local.settle_session(conn, true, out);
-                // Its client hears of it only now.
-                let alive = goes_on.then_some((who.session, who.timeout_ms));
-                self.touched.extend(alive);
+                if local.settle_session(conn, true, out) {
+                    // Its client hears of it only now.
+                    let (session, timeout_ms) = (who.session, who.timeout_ms);
+                    local.local_sessions.touch(session, timeout_ms, now.mono);
+                    self.touched.insert(session, timeout_ms);
+                }
             }
             None => {}
         }
@@ -242,7 +244,7 @@ impl Learner {
             return Ok(());
         }
         match self.pending.pop_front() {
-            Some(entry) if entry.zxid() == zxid => self.apply(entry, leader, local, now, out),
+            Some(entry) if entry.zxid() == zxid => self.apply(&entry, leader, local, now, out),
             head => {
                 let head = head.inspect(|e| self.pending.push_front(e.clone()));
                 let head = head.map(|e| e.zxid());
@@ -257,23 +259,20 @@ impl Learner {
     /// slow first answer costs it its time.
     fn apply(
         &mut self,
-        entry: Entry,
+        entry: &Entry,
         leader: Option<Sid>,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let zxid = entry.zxid();
-        let next = leader.and_then(|leader| Some((config_of(&entry)?, leader)));
+        let next = leader.and_then(|leader| Some((config_of(entry)?, leader)));
         if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
             self.touched.insert(entry.txn.header.session, timeout_ms);
         }
-        let for_wards = self.master.is_some().then(|| entry.clone());
-        local.apply_committed(&entry, out);
+        local.apply_committed(entry, out);
         self.tell_if_it_differs(local, now, out);
-        if let Some(entry) = for_wards {
-            self.tell_wards(&entry, leader, local, out);
-        }
+        self.tell_wards(entry, leader, local, out);
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
