@@ -105,8 +105,8 @@ pub struct Options {
     /// Where the data directories are made [default: the cache directory; it should be on a disk].
     #[arg(long)]
     pub directory: Option<PathBuf>,
-    /// An existing directory for the transaction logs (`dataLogDir`). With /dev/shm, the pauses that remain are the
-    /// servers' own [default: the data directories].
+    /// An existing directory for the transaction logs (`dataLogDir`). With /dev/shm, no write waits for the disk
+    /// [default: the data directories].
     #[arg(long)]
     pub log_directory: Option<PathBuf>,
     /// In failover, start the new follower with the lowest priority: on its own machine it would take no processor
