@@ -22,6 +22,8 @@ pub(crate) enum Owner {
 struct Session {
     timeout_ms: u64,
     owner: Option<Owner>,
+    /// Whether its client has reconnected under this leader, so that an old connection may be left somewhere.
+    reconnected: bool,
     closing: bool,
 }
 
@@ -68,6 +70,7 @@ impl SessionTracker {
         let session = self.sessions.entry(id).or_insert(Session {
             timeout_ms: ms(timeout_ms),
             owner,
+            reconnected: false,
             closing: false,
         });
         if owner.is_some() {
@@ -132,8 +135,20 @@ impl SessionTracker {
         let alive = self.touch(id, timeout_ms, now);
         if let Some(session) = self.sessions.get_mut(&id).filter(|_| alive) {
             session.owner = Some(owner);
+            session.reconnected = true;
         }
         alive
+    }
+
+    /// The sessions whose clients have reconnected, and last to another server than `owner`.
+    pub(crate) fn reconnected_elsewhere(
+        &self,
+        owner: Owner,
+    ) -> impl Iterator<Item = SessionId> + '_ {
+        let sessions = self.sessions.iter();
+        sessions
+            .filter(move |(_, s)| s.reconnected && s.owner != Some(owner))
+            .map(|(id, _)| *id)
     }
 
     /// A learner has another connection: what acted through the old one, over which nothing comes any

@@ -253,6 +253,34 @@ fn who_went_to_another_server_is_not_held_for_the_next_leader() {
 }
 
 #[test]
+fn a_server_learns_which_sessions_moved_while_it_was_away() {
+    let (mut c, [stays, ..]) = three();
+    let (old, session) = c.connect(1, None);
+    part(&mut c);
+    let (new, _) = c.connect(2, Some(&session));
+    c.resume(1, |_| {});
+    c.run(2000);
+    assert!(c.status(1).serving);
+    c.hand_over(3, Some(2));
+    c.run(100);
+    assert_eq!(c.take(old), [LOST]);
+    assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
+}
+
+#[test]
+fn a_server_learns_that_a_session_moved_which_has_not_written_under_this_leader() {
+    let (mut c, [stays, ..]) = three();
+    let (old, session) = c.connect(1, None);
+    c.hand_over(3, Some(2));
+    c.run(100);
+    let (new, _) = c.connect(3, Some(&session));
+    c.hand_over(2, Some(3));
+    c.run(100);
+    assert_eq!(c.take(old), [LOST]);
+    assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
+}
+
+#[test]
 fn who_came_back_while_its_write_was_under_way_is_held_like_others() {
     let (mut c, _) = three();
     let (first, session) = c.connect(1, None);

@@ -8,7 +8,7 @@ use zk_wire::quorum::{ForwardedRequest, HandOver, Packet};
 use zk_wire::{Id, SessionId, Xid, Zxid};
 
 use super::broadcast::Syncing;
-use super::link::Link;
+use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::peer::local::Local;
@@ -333,11 +333,13 @@ fn tell_moved(
     after: Owner,
     out: &mut Outputs,
 ) {
-    let Some(Owner::Learner(id)) = before.filter(|before| *before != after) else {
-        return;
-    };
-    if links.get(&id).is_some_and(|link| link.hands_over) {
-        let packet = Packet::HandOver(HandOver::Moved(session));
-        out.push(Output::ToLink { link: id, packet });
+    for (id, link) in links {
+        let owner = Owner::Learner(*id);
+        // A session that has only read under this leader has no owner: it may have been anywhere.
+        let has_left = owner != after && before.is_none_or(|before| before == owner);
+        if has_left && link.hands_over && link.state == LinkState::Serving {
+            let packet = Packet::HandOver(HandOver::Moved(session));
+            out.push(Output::ToLink { link: *id, packet });
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::Packet;
+use zk_wire::quorum::{HandOver, Packet};
 use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
@@ -11,6 +11,7 @@ use super::{Leading, Stage};
 use crate::db::Entry;
 use crate::io::{DiskOp, LinkId, Output, Outputs};
 use crate::peer::local::Local;
+use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
 use crate::zab::bring_level::{self, Committed};
@@ -215,6 +216,13 @@ impl Leading {
                 link: id,
                 packet: Packet::UpToDate,
             });
+            if link.hands_over {
+                // It has missed which sessions moved while it was away, and still has their old connections.
+                for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
+                    let packet = Packet::HandOver(HandOver::Moved(session));
+                    out.push(Output::ToLink { link: id, packet });
+                }
+            }
             if let Some(before) = before {
                 // What it still has to say is said over the new connection.
                 self.drop_link(before, "it connected again".to_owned(), out);
