@@ -57,6 +57,24 @@ fn a_leader_that_stood_still_answers_no_sync_before_it_heard_the_others() {
 }
 
 #[test]
+fn a_leader_that_stood_still_refuses_no_session_before_it_heard_the_others() {
+    for sid in [1, 3] {
+        let (mut c, _) = three();
+        let (old, session) = c.connect(sid, None);
+        c.send(sid, old, 1, Request::CloseSession);
+        c.stall(60_000);
+        let (new, answer) = c.connect(sid, Some(&session));
+        assert_eq!(answer.read_only, None, "{sid} has answered");
+        c.run(10);
+        let refusal = Got::Frame(ConnectResponse::refusal(Some(false)).encode());
+        assert_eq!(
+            c.take(new),
+            [refusal, Got::Closed("the session has expired")]
+        );
+    }
+}
+
+#[test]
 fn a_write_that_the_dead_leader_never_saw_is_asked_again() {
     // The second leads then.
     for sid in [1, 2] {

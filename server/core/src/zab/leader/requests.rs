@@ -114,7 +114,8 @@ impl Leading {
         if valid {
             tell_moved(&self.links, session, before, owner, out);
         }
-        if valid && !local.cfg.bugs.settles_before_sync() {
+        // A refusal waits, too: a leader that was paused may not know the sessions of its successor.
+        if !local.cfg.bugs.settles_before_sync() {
             return self.sync(Syncing::Session(who), local, now, out);
         }
         local.settle_session(who.conn, valid, out);

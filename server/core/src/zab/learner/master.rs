@@ -357,8 +357,8 @@ impl Learner {
         }
         let link = match asked {
             Asked::Client(who) => {
-                // A valid one goes on when the sync behind its question is through.
-                if !valid || local.cfg.bugs.settles_before_sync() {
+                // The client hears of it when the sync behind its question is through.
+                if local.cfg.bugs.settles_before_sync() {
                     local.settle_session(who.conn, valid, out);
                 }
                 return;

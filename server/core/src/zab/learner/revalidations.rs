@@ -34,8 +34,8 @@ impl Asked {
 pub(super) struct Revalidations {
     /// Without an answer, oldest first.
     open: VecDeque<Asked>,
-    /// Clients whose session lives, and whose sync is under way.
-    lives: VecDeque<Returning>,
+    /// Clients whose sync is under way, and whether their session lives.
+    answered: VecDeque<(Returning, bool)>,
 }
 
 impl Revalidations {
@@ -46,26 +46,24 @@ impl Revalidations {
 
     /// The session of this client needs no answer of the leader.
     pub(super) fn lives(&mut self, who: Returning) {
-        self.lives.push_back(who);
+        self.answered.push_back((who, true));
     }
 
     /// The leader answers about `session`; gives who had asked.
     pub(super) fn answered(&mut self, session: SessionId, valid: bool) -> Option<Asked> {
         let at = self.open.iter().position(|a| a.session() == session)?;
         let asked = self.open.remove(at)?;
-        if let Asked::Client(who) = asked
-            && valid
-        {
-            self.lives.push_back(who);
+        if let Asked::Client(who) = asked {
+            self.answered.push_back((who, valid));
         }
         Some(asked)
     }
 
-    /// The sync behind the question for this connection is through; gives the client if its session
+    /// The sync behind the question for this connection is through; gives the client, and whether its session
     /// lives.
-    pub(super) fn synced(&mut self, conn: ConnId) -> Option<Returning> {
-        let at = self.lives.iter().position(|who| who.conn == conn)?;
-        self.lives.remove(at)
+    pub(super) fn synced(&mut self, conn: ConnId) -> Option<(Returning, bool)> {
+        let at = self.answered.iter().position(|(who, _)| who.conn == conn)?;
+        self.answered.remove(at)
     }
 }
 
@@ -89,7 +87,7 @@ mod tests {
         asked.asked(client(2));
         assert!(asked.answered(SessionId(9), true).is_none());
         assert!(matches!(asked.answered(session, false), Some(Asked::Client(w)) if w.conn.0 == 1));
-        assert!(asked.synced(ConnId(1)).is_none(), "it was refused");
+        assert!(matches!(asked.synced(ConnId(1)), Some((_, false))));
         assert!(asked.synced(ConnId(2)).is_none(), "there is no answer yet");
         assert!(matches!(asked.answered(session, true), Some(Asked::Client(w)) if w.conn.0 == 2));
         let ward = asked.answered(SessionId(8), true);
@@ -97,7 +95,7 @@ mod tests {
         assert!(
             asked
                 .synced(ConnId(2))
-                .is_some_and(|w| w.session == session)
+                .is_some_and(|(w, lives)| lives && w.session == session)
         );
         assert!(asked.synced(ConnId(2)).is_none());
     }

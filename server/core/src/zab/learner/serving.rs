@@ -92,10 +92,10 @@ impl Learner {
             Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
             Some(Syncing::Ward(link)) => self.ward_synced(link, out),
             Some(Syncing::Return(conn)) => {
-                let Some(who) = self.revalidations.synced(conn) else {
+                let Some((who, lives)) = self.revalidations.synced(conn) else {
                     return;
                 };
-                if local.settle_session(conn, true, out) {
+                if local.settle_session(conn, lives, out) {
                     // Its client hears of it only now.
                     let (session, timeout_ms) = (who.session, who.timeout_ms);
                     local.local_sessions.touch(session, timeout_ms, now.mono);
