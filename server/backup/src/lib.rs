@@ -40,5 +40,5 @@ pub use manifest::{Chain, Piece, Proof};
 pub use object_store::client::{DnsError, DnsFuture, DnsResolver};
 pub use prove::prove;
 pub use replay::Replay;
-pub use restore::{Origin, Restored, has_data, restore};
+pub use restore::{Origin, Restored, has_data, read_state, restore};
 pub use store::Store;

@@ -85,20 +85,27 @@ pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored
     if has_data(to)? {
         return Err(BackupError::Occupied(to.to_owned()));
     }
+    let (state, to) = (read(from, target).await?, to.to_owned());
+    tokio::task::spawn_blocking(move || write(state, &to)).await?
+}
+
+/// Reads a state as it was, with its sessions.
+///
+/// # Errors
+/// A point that cannot be restored, and damage.
+pub async fn read_state(from: Origin, target: Target) -> Result<Database, BackupError> {
+    Ok(read(from, target).await?.database)
+}
+
+async fn read(from: Origin, target: Target) -> Result<State, BackupError> {
     let catalog = match &from {
         Origin::Backup(store, _) => Catalog::read(store).await?,
         Origin::Server(..) | Origin::Snapshot(_) => Catalog::default(),
     };
-    let to = to.to_owned();
-    let work = move || {
-        let state = match from {
-            Origin::Backup(store, keys) => of_backup(&store, keys, &catalog, target),
-            Origin::Server(data, log) => {
-                of_server(&version_dir(&data)?, &version_dir(&log)?, target)
-            }
-            Origin::Snapshot(file) => of_file(&file, target),
-        };
-        write(state?, &to)
+    let work = move || match from {
+        Origin::Backup(store, keys) => of_backup(&store, keys, &catalog, target),
+        Origin::Server(data, log) => of_server(&version_dir(&data)?, &version_dir(&log)?, target),
+        Origin::Snapshot(file) => of_file(&file, target),
     };
     tokio::task::spawn_blocking(work).await?
 }

@@ -13,6 +13,7 @@ mod log_level;
 mod matrix;
 mod page;
 mod reconfig;
+mod restore;
 mod routes;
 mod sites;
 mod told;

@@ -13,6 +13,7 @@ mod large;
 mod listener;
 mod places;
 mod stats;
+mod superuser;
 mod znode;
 
 pub(crate) use connection::OUTBOX_MAX_BYTES;
@@ -27,4 +28,5 @@ pub use in_process::{InProcessError, change_members};
 pub use large::LongRequests;
 pub use listener::{ClientPort, run};
 pub use stats::{ConnPicture, ConnStats};
+pub(crate) use superuser::{CallError, Superuser};
 pub use znode::{Hidden, Znode, ZnodeError, read_znode};

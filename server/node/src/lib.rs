@@ -45,6 +45,7 @@ pub mod reach;
 pub mod reload;
 pub mod repeated;
 pub mod resolve;
+mod restore;
 pub mod router;
 pub mod serve;
 pub mod shutdown;

@@ -24,6 +24,11 @@ static MEMORY: LazyLock<u64> = LazyLock::new(|| {
 /// Memory for each session that there may be, bytes: one takes some hundred, and its connection much more.
 const PER_SESSION: u64 = 8 * 1024;
 
+/// The largest snapshot that a running server restores, bytes. It is in memory twice by the end.
+pub(crate) fn restore_bytes() -> u64 {
+    *MEMORY / 4
+}
+
 /// How much clients may keep in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shares {

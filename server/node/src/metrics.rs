@@ -192,6 +192,12 @@ pub struct Metrics {
     pub fsync_slow: Counter,
     /// Snapshots that were asked for too soon.
     pub snapshot_rate_limited: Counter,
+    /// Restores that were asked for too soon.
+    pub restore_rate_limited: Counter,
+    /// Restores that failed.
+    pub restore_errors: Counter,
+    /// Restores that succeeded, ms.
+    pub restore_time: Summary,
     /// Snapshots that were asked for and could not be made.
     pub snapshot_errors: Counter,
     /// Closing connections between servers, ms.

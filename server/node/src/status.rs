@@ -54,6 +54,15 @@ pub fn print(admin: &str) -> Result<(), StatusError> {
 /// # Errors
 /// No status to be had.
 pub fn fetch(admin: &str) -> Result<serde_json::Value, StatusError> {
+    request(admin, "GET /v1/status", ANSWER_MAX)
+}
+
+/// Sends a method and a path without a body, and reads the answer as JSON.
+pub(crate) fn request(
+    admin: &str,
+    line: &str,
+    within: Duration,
+) -> Result<serde_json::Value, StatusError> {
     let address = admin
         .strip_prefix("http://")
         .unwrap_or(admin)
@@ -73,12 +82,12 @@ pub fn fetch(admin: &str) -> Result<serde_json::Value, StatusError> {
     };
     let ask = || {
         let mut stream = TcpStream::connect_timeout(&socket, ANSWER_MAX)?;
-        stream.set_read_timeout(Some(ANSWER_MAX))?;
+        stream.set_read_timeout(Some(within))?;
         stream.set_write_timeout(Some(ANSWER_MAX))?;
         let host = &address;
         write!(
             stream,
-            "GET /v1/status HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
+            "{line} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
         )?;
         let mut answer = String::new();
         stream.take(ANSWER_LEN_MAX).read_to_string(&mut answer)?;

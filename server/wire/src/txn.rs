@@ -199,7 +199,7 @@ impl TxnBody {
         }
     }
 
-    fn encode(&self, w: &mut Writer) {
+    pub(crate) fn encode(&self, w: &mut Writer) {
         match self {
             Self::CreateSession { timeout_ms } => w.i32(*timeout_ms),
             Self::CloseSession { paths } => {
@@ -241,7 +241,7 @@ impl TxnBody {
         }
     }
 
-    fn decode(kind_no: i32, r: &mut Reader) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(kind_no: i32, r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match kind_no {
             kind::CREATE_SESSION => Self::CreateSession {
                 timeout_ms: r.i32()?,

@@ -17,6 +17,7 @@ mod path;
 mod quota;
 mod recovery;
 mod snapshot;
+mod subtree;
 mod tree;
 mod varint;
 
@@ -35,6 +36,7 @@ pub(crate) use quota::Figures;
 pub use quota::QuotaTotals;
 pub(crate) use recovery::keep_recent;
 pub use snapshot::SnapshotPieces;
+pub use subtree::{Effect, RestoreStep};
 
 use acl::AclTable;
 use owners::Owners;

@@ -17,6 +17,11 @@ const USAGE: &str = "zookeeper_stats";
 const COUNT: &str = "count";
 const BYTES: &str = "bytes";
 
+/// Whether this is a node in which the servers count what a subtree uses.
+pub(super) fn is_usage(path: &str) -> bool {
+    path.starts_with(QUOTAS) && path.rsplit('/').next() == Some(USAGE)
+}
+
 /// What limits and usage nodes hold: numbers by name; a missing one is -1.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Figures(BTreeMap<String, i64>);

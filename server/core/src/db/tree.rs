@@ -233,15 +233,27 @@ impl Tree {
 
     /// A node and everything below it, parents first.
     pub(super) fn subtree(&self, path: &str) -> impl Iterator<Item = (String, Node<'_>)> {
-        let below = place(path).into_iter().flat_map(|(level, key)| {
-            let prefix = format!("{key}/");
-            let maps = self.levels.iter().skip(level + 1);
-            maps.flat_map(move |map| map.iter_prefix(prefix.clone()))
-        });
-        let own = place(path).and_then(|(level, key)| self.levels.get(level)?.get(key.as_bytes()));
-        own.into_iter()
-            .chain(below)
-            .map(|entry| (entry.text_from(0), Node::decode(&entry).0))
+        self.subtree_levels(path).flatten()
+    }
+
+    /// The same, children first.
+    pub(super) fn subtree_upwards(&self, path: &str) -> impl Iterator<Item = (String, Node<'_>)> {
+        self.subtree_levels(path).rev().flatten()
+    }
+
+    /// The nodes of a subtree for each depth.
+    fn subtree_levels(
+        &self,
+        path: &str,
+    ) -> impl DoubleEndedIterator<Item = impl Iterator<Item = (String, Node<'_>)>> {
+        let (top, key) = place(path).unwrap_or((self.levels.len(), ""));
+        let maps = self.levels.iter().enumerate().skip(top);
+        maps.map(move |(level, map)| {
+            let own = (level == top).then(|| map.get(key.as_bytes())).flatten();
+            let below = (level > top).then(|| map.iter_prefix(format!("{key}/")));
+            let entries = own.into_iter().chain(below.into_iter().flatten());
+            entries.map(|entry| (entry.text_from(0), Node::decode(&entry).0))
+        })
     }
 
     /// Drops the pages before `path` of this depth, and all nearer to the root. For a copy that is read once.

@@ -22,10 +22,7 @@ pub(crate) fn permits(
     let Some(acl) = acl.filter(|list| !list.is_empty() && !settings.skip_acl) else {
         return true;
     };
-    if identities
-        .iter()
-        .any(|id| id.scheme.as_deref() == Some("super"))
-    {
+    if is_super(identities) {
         return true;
     }
     acl.iter()
@@ -160,6 +157,13 @@ pub(crate) fn redact(acl: &[Acl]) -> Vec<Acl> {
         entry
     };
     acl.iter().map(hide).collect()
+}
+
+/// Whether one of these is the superuser.
+pub(crate) fn is_super(identities: &[Id]) -> bool {
+    identities
+        .iter()
+        .any(|id| id.scheme.as_deref() == Some("super"))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use zk_wire::{Acl, Id, SessionId, Sid, Zxid};
 
 mod create;
 mod reconfig;
+mod restore;
 
 use super::acl;
 use super::outstanding::{FutureNode, Outstanding};
@@ -90,6 +91,7 @@ pub(crate) fn prepare(
             prep.set_acl(path, acl.as_deref(), *version)
         }
         Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
+        Write::Client(Request::Restore(body)) => prep.restore(body),
         Write::Sweep { path } => prep.sweep(path),
         // Reads take no transaction; a learner that forwards one is told so.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
@@ -174,7 +176,7 @@ impl Prep<'_> {
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
-        let mut node = self.node(path)?;
+        let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
         if self.asker.cfg.kinds.enforce_quota {
             let checked = quota::check_set(self.db, path, node.data.as_ref(), data);
@@ -182,17 +184,28 @@ impl Prep<'_> {
         }
         check_version(version, node.stat.version)?;
         let version = node.stat.version.wrapping_add(1);
+        Ok(self.write_data(path, node, data, version))
+    }
+
+    /// Notes new data, when all is checked.
+    fn write_data(
+        &mut self,
+        path: &str,
+        mut node: FutureNode,
+        data: Option<&Bytes>,
+        version: i32,
+    ) -> TxnBody {
         node.data = data.cloned();
         node.stat.version = version;
         node.stat.mzxid = self.asker.zxid.to_wire();
         node.stat.mtime = self.asker.time_ms;
         self.out.set(path, self.asker.zxid, node);
-        Ok(TxnBody::SetData {
+        TxnBody::SetData {
             path: path.to_owned(),
             data: data.cloned(),
             version,
             reconfig: false,
-        })
+        }
     }
 
     fn set_acl(
@@ -206,18 +219,26 @@ impl Prep<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let list = acl::fix_up(acl, self.asker.auth, &self.asker.cfg.auth)?;
-        let mut node = self.node(path)?;
+        let node = self.node(path)?;
         self.require(&node, perms::ADMIN)?;
         check_version(version, node.stat.aversion)?;
         let version = node.stat.aversion.wrapping_add(1);
+        Ok(self.write_acl(path, node, Some(list), version))
+    }
+
+    /// Notes a new ACL, when all is checked.
+    fn write_acl(
+        &mut self,
+        path: &str,
+        mut node: FutureNode,
+        acl: Option<Vec<Acl>>,
+        version: i32,
+    ) -> TxnBody {
         node.stat.aversion = version;
-        node.acl = Some(Arc::from(list.as_slice()));
+        node.acl = acl.as_deref().map(Arc::from);
         self.out.set(path, self.asker.zxid, node);
-        Ok(TxnBody::SetAcl {
-            path: path.to_owned(),
-            acl: Some(list),
-            version,
-        })
+        let path = path.to_owned();
+        TxnBody::SetAcl { path, acl, version }
     }
 
     /// deleteContainer, which asks neither for a session nor for a permission.

@@ -79,6 +79,7 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
         | Request::SetWatches(_)
         | Request::SetAcl { .. }
         | Request::Reconfig(_)
+        | Request::Restore(_)
         | Request::CheckWatches { .. }
         | Request::RemoveWatches { .. }
         | Request::AddWatch { .. }

@@ -7,6 +7,7 @@ mod connections;
 mod download;
 mod lists;
 mod members;
+mod restore;
 mod server;
 mod snapshot;
 
@@ -18,11 +19,12 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
-use self::snapshot::Snapshots;
+use self::snapshot::{Limiter, Snapshots};
 use super::json::Json;
 use super::routes;
 use crate::client_port::NOT_SERVING;
 use crate::monitor::Monitor;
+use crate::restore::Restorer;
 
 /// Commands that do not need a server that serves.
 const ALWAYS: [&str; 6] = [
@@ -39,13 +41,19 @@ const ALWAYS: [&str; 6] = [
 pub(super) struct Shared {
     monitor: Arc<Monitor>,
     snapshots: Arc<Snapshots>,
+    restorer: Restorer,
+    restores: Arc<Limiter>,
 }
 
 impl Shared {
     /// Nothing was asked so far.
-    pub(super) fn new(monitor: Arc<Monitor>) -> Self {
-        let snapshots = Arc::default();
-        Self { monitor, snapshots }
+    pub(super) fn new(restorer: Restorer) -> Self {
+        Self {
+            monitor: restorer.port.monitor.clone(),
+            snapshots: Arc::default(),
+            restorer,
+            restores: Arc::default(),
+        }
     }
 }
 
@@ -54,7 +62,7 @@ impl Shared {
 pub(super) fn answer_to(shared: &Shared, name: &'static str, asked: &'static str) -> MethodRouter {
     let answer = match name {
         "" => get(index),
-        "restore" => post(snapshot::restore),
+        "restore" => post(restore::post),
         name if name.starts_with('{') => get(unknown).post(unknown),
         name => get(
             move |State(shared): State<Shared>,

@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use super::access::Who;
 use super::sites::Called;
 use super::way::Way;
-use super::{form, log_level, page, reconfig, transfer};
+use super::{form, log_level, page, reconfig, restore, transfer};
 
 /// What stands for a command that there is not.
 const UNKNOWN: &str = "/{command}";
@@ -77,6 +77,13 @@ pub static WAYS: &[Way] = &[
                 .layer(DefaultBodyLimit::max(reconfig::BODY_LEN_MAX))
                 .with_state(s.clients.clone())
         },
+    ),
+    Way::post(
+        "/v1/restore",
+        Who::HERE_OR_SUPER,
+        "restoreSubtree",
+        "restores the subtree that a local process has put into the data directory",
+        |s| post(restore::post).with_state(s.restorer.clone()),
     ),
     Way::get("/", Who::ANYONE, "redirects browsers to the page", |_| {
         get(page::root)
@@ -189,7 +196,14 @@ pub static WAYS: &[Way] = &[
         Who::ANYONE,
         "the observers that follow the leader directly",
     ),
-    Way::command("/restore", &["/rest"], Who::NAMED, "always refused").posted(),
+    Way::command(
+        "/restore",
+        &["/rest"],
+        Who::NAMED,
+        "replaces the whole tree",
+    )
+    .posted()
+    .told("restore"),
     Way::command(
         "/ruok",
         &[],
@@ -361,10 +375,7 @@ mod tests {
                 !way.who.somebody.holds(false, PageLogin::Optional),
                 "{way:?}"
             );
-            assert!(
-                way.told.is_some() || way.command_name() == Some("restore"),
-                "{way:?}"
-            );
+            assert!(way.told.is_some(), "{way:?}");
         }
         assert!(commands().is_sorted());
     }

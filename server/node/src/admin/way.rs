@@ -15,6 +15,7 @@ use super::sites::{Called, Names};
 use super::{commands, page};
 use crate::client_port::ClientPort;
 use crate::monitor::Monitor;
+use crate::restore::Restorer;
 
 /// Where commands are unless `admin.commandURL` says otherwise.
 const COMMANDS: &str = "/commands";
@@ -53,6 +54,7 @@ enum Answer {
 pub(super) struct Shared {
     pub(super) clients: Arc<ClientPort>,
     pub(super) page: Arc<page::Shared>,
+    pub(super) restorer: Restorer,
     commands: commands::Shared,
 }
 
@@ -189,9 +191,11 @@ pub(super) fn router(clients: Arc<ClientPort>) -> Router {
     let admin = monitor.settings.admin.as_ref();
     let url = admin.map_or(COMMANDS, |admin| &admin.command_url);
     let names = Arc::new(Names::new(&monitor.settings));
+    let restorer = Restorer::new(clients.clone());
     let shared = Shared {
         page: Arc::new(page::Shared::new(clients.clone())),
-        commands: commands::Shared::new(monitor.clone()),
+        commands: commands::Shared::new(restorer.clone()),
+        restorer,
         clients,
     };
     let mut app = Router::new();

@@ -5,6 +5,7 @@ use zk_core::audit::{Asker, Audited};
 use zk_core::db::{CONFIG_PATH, TxnOutcome};
 use zk_wire::Acl;
 use zk_wire::client::{CreateOp, MultiOp, OpCode, Request};
+use zk_wire::txn::TxnBody;
 
 use super::{AUTHENTICATE, Asked, Outcome};
 use crate::permissions::letters;
@@ -144,13 +145,16 @@ pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
 /// A write of its own, or the operations of a multi.
 fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>) -> Vec<Line> {
     let request = Request::decode(op, body.clone(), body.len()).unwrap_or_default();
-    if let Some(TxnOutcome::Multi(outcomes)) = outcome {
-        return of_multi(who, request.as_ref(), outcomes);
-    }
     let result = match outcome {
         None => Outcome::Invoked,
         Some(outcome) => Outcome::of(!failed(outcome)),
     };
+    if let Some(Request::Restore(body)) = &request {
+        return of_restore(who, body, result);
+    }
+    if let Some(TxnOutcome::Multi(outcomes)) = outcome {
+        return of_multi(who, request.as_ref(), outcomes);
+    }
     let Some(operation) = name(op) else {
         return Vec::new();
     };
@@ -171,6 +175,29 @@ fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>)
         line
     };
     vec![line]
+}
+
+/// One line for each change.
+fn of_restore(who: &Asker, body: &TxnBody, outcome: Outcome) -> Vec<Line> {
+    let line = |operation, path: &String| {
+        Line::of(who, operation, outcome).with("znode", Some(path.clone()))
+    };
+    match body {
+        TxnBody::Multi(ops) => ops
+            .iter()
+            .flat_map(|op| of_restore(who, op, outcome))
+            .collect(),
+        TxnBody::Create(create) => vec![line("create", &create.path)],
+        TxnBody::Delete { path, .. } => vec![line("delete", path)],
+        TxnBody::SetData { path, .. } => vec![line("setData", path)],
+        TxnBody::SetAcl { path, acl, .. } => {
+            vec![line("setAcl", path).with("acl", acl.as_deref().map(acl_text))]
+        }
+        TxnBody::CreateSession { .. }
+        | TxnBody::CloseSession { .. }
+        | TxnBody::Error { .. }
+        | TxnBody::Check { .. } => Vec::new(),
+    }
 }
 
 fn failed(outcome: &TxnOutcome) -> bool {

@@ -6,6 +6,7 @@ mod names;
 mod page;
 mod restore;
 mod server;
+mod subtree;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -8,7 +8,8 @@ use quorate_backup::{BackupError, Origin, Restored, Target, has_data};
 use zk_storage::restored;
 use zk_wire::Zxid;
 
-use super::{Failure, arguments, keys, open, print};
+use super::{Failure, arguments, keys, open, print, subtree};
+use crate::restore::staged::StagedRequest;
 
 /// What to restore, and where.
 #[derive(Debug, Args)]
@@ -16,8 +17,25 @@ pub struct RestoreArguments {
     /// Address of the backup, such as s3://BUCKET/FOLDER; or the data directory of a stopped server, or a snapshot file
     url: String,
     /// Data directory to write; it must not have data yet
-    #[arg(long, value_name = "DIR")]
-    to: PathBuf,
+    #[arg(long, value_name = "DIR", required_unless_present = "path")]
+    to: Option<PathBuf>,
+    /// Instead: restore only this subtree, into a running ensemble. Shows a preview unless --yes is given
+    #[arg(long, value_name = "ZNODE", requires = "data_dir", conflicts_with_all = ["to", "bootstrap"])]
+    path: Option<String>,
+    /// With --path: the dataDir of a running server on this machine
+    #[arg(long, value_name = "DIR", conflicts_with = "to")]
+    data_dir: Option<PathBuf>,
+    /// With --path: URL of its admin port
+    #[arg(
+        long,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8080",
+        conflicts_with = "to"
+    )]
+    admin: String,
+    /// With --path: make the changes
+    #[arg(long, conflicts_with = "to")]
+    yes: bool,
     /// Restore the state of this time, such as 2026-07-01T12:00:00Z
     #[arg(long, value_name = "TIME", conflicts_with = "zxid")]
     at: Option<Timestamp>,
@@ -40,7 +58,18 @@ pub struct RestoreArguments {
 }
 
 pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
-    let to = arguments.to.clone();
+    if let (Some(path), Some(data_dir)) = (arguments.path.clone(), &arguments.data_dir) {
+        let state = quorate_backup::read_state(origin(&arguments)?, target(&arguments)).await?;
+        let request = StagedRequest {
+            path,
+            preview: !arguments.yes,
+        };
+        return subtree::restore(state, request, data_dir, &arguments.admin).await;
+    }
+    let to = arguments
+        .to
+        .clone()
+        .ok_or_else(|| std::io::Error::other("give --to or --path"))?;
     if !arguments.bootstrap {
         let restored = restore(&arguments, &to).await?;
         print(&told(&restored, &to));
@@ -73,12 +102,15 @@ fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError>
 }
 
 async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, BackupError> {
-    let target = match (arguments.at, arguments.zxid) {
+    quorate_backup::restore(origin(arguments)?, target(arguments), to).await
+}
+
+fn target(arguments: &RestoreArguments) -> Target {
+    match (arguments.at, arguments.zxid) {
         (Some(at), _) => Target::Time(at),
         (None, Some(zxid)) => Target::Zxid(zxid),
         (None, None) => Target::Newest,
-    };
-    quorate_backup::restore(origin(arguments)?, target, to).await
+    }
 }
 
 /// An address, or whatever there is at a path.

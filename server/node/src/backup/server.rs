@@ -62,19 +62,22 @@ fn host_and_port(text: &str) -> Result<(&str, u16), AskError> {
     Ok((host, port))
 }
 
+/// `IP:PORT` of an admin port.
+pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
+    let address = url.trim_start_matches("http://").trim_end_matches('/');
+    let (host, port) = host_and_port(address)?;
+    let found = resolve::addresses(host, port).await?;
+    let first = found.first().map(ToString::to_string);
+    first.ok_or_else(|| AskError::Address(url.to_owned()))
+}
+
 impl Asked {
     /// Asks.
     pub(super) async fn ask(&self) -> Result<Pass, AskError> {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
-                let address = url.trim_start_matches("http://").trim_end_matches('/');
-                let (host, port) = host_and_port(address)?;
-                let found = resolve::addresses(host, port).await?;
-                let found = found
-                    .first()
-                    .ok_or_else(|| AskError::Address(url.clone()))?;
-                let at = found.to_string();
+                let at = admin_address(url).await?;
                 let page = tokio::task::spawn_blocking(move || status::fetch(&at)).await??;
                 let text = |key: &str| page.get(key).and_then(|value| value.as_str());
                 let serves = page.get("serving").and_then(serde_json::Value::as_bool);

@@ -80,7 +80,7 @@ pub async fn change_members(
 }
 
 /// Super, and something of each scheme without which no client is served.
-fn all_rights(port: &ClientPort) -> Vec<Id> {
+pub(super) fn all_rights(port: &ClientPort) -> Vec<Id> {
     let required = port.monitor.settings.auth.enforced_schemes.iter();
     let required = required.map(|scheme| Id::new(scheme, "admin"));
     std::iter::once(Id::new("super", ""))

@@ -23,6 +23,10 @@ pub struct AdminSettings {
     pub snapshot_enabled: bool,
     /// `admin.rateLimiterIntervalInMS`, as Apache's limit of snapshots takes it: microseconds.
     pub snapshot_interval: Duration,
+    /// `admin.restore.enabled`.
+    pub restore_enabled: bool,
+    /// `admin.rateLimiterIntervalInMS`, as Apache's limit of restores takes it: milliseconds.
+    pub restore_interval: Duration,
     /// `quorate.page.login`.
     pub page_login: PageLogin,
     /// `quorate.admin.hosts`: names by which browsers may call, beside those that are known to mean this
@@ -100,6 +104,8 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
         command_url: command_url(r, url)?,
         snapshot_enabled: r.flag("admin.snapshot.enabled", true)?,
         snapshot_interval: Duration::from_micros(interval),
+        restore_enabled: r.flag("admin.restore.enabled", true)?,
+        restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
         hosts: hosts(r),
         idle_timeout: ms(r.at_least("admin.idleTimeout", 30_000, 1, Instead::Default)?),

@@ -42,7 +42,6 @@ const ADVANCED: Shape = Shape::Summary(Detail::Advanced);
 const WATCHES: &str = "a connection's watches are removed with the connection";
 const CACHES: &str = "replies are not cached";
 const FORWARDED: &str = "requests of learners do not wait in a queue of the leader's own clients";
-const RESTORE: &str = "a running server cannot restore a snapshot";
 const POOL: &str = "there is no thread pool to wait for";
 
 /// All of them, as docs/monitoring.md has them.
@@ -63,9 +62,6 @@ pub const WITHOUT_MEANING: &[Idle] = &[
     idle(COUNTER, "response_packet_cache_misses", CACHES),
     idle(COUNTER, "response_packet_get_children_cache_hits", CACHES),
     idle(COUNTER, "response_packet_get_children_cache_misses", CACHES),
-    idle(COUNTER, "restore_error_count", RESTORE),
-    idle(COUNTER, "restore_rate_limited_count", RESTORE),
-    idle(BASIC, "restore_time", RESTORE),
     idle(COUNTER, "skip_learner_request_to_next_processor_count", FORWARDED),
     idle(BASIC, "time_waiting_empty_pool_in_commit_processor_read_ms", POOL),
     idle(COUNTER, "unrecoverable_error_count", "a server with such an error stops at once"),

@@ -184,7 +184,7 @@ fn of_own(m: &Metrics) -> Vec<Sample<'_>> {
     out
 }
 
-fn of_disk(m: &Metrics) -> [Sample<'_>; 6] {
+fn of_disk(m: &Metrics) -> [Sample<'_>; 9] {
     use Detail::{Advanced, Basic};
     use Sample::{Counter, Summary};
     [
@@ -198,6 +198,9 @@ fn of_disk(m: &Metrics) -> [Sample<'_>; 6] {
         Summary("snapshottime", Basic, Some(&m.snapshot)),
         Counter("snapshot_error_count", &m.snapshot_errors),
         Counter("snapshot_rate_limited_count", &m.snapshot_rate_limited),
+        Summary("restore_time", Basic, Some(&m.restore_time)),
+        Counter("restore_error_count", &m.restore_errors),
+        Counter("restore_rate_limited_count", &m.restore_rate_limited),
     ]
 }
 

@@ -33,6 +33,7 @@ mod recovered;
 mod refusals;
 mod released;
 mod reload;
+mod restores;
 mod standalone;
 mod stores;
 mod tls;

@@ -157,6 +157,21 @@ const STALE: &[&str] = &[
 /// Moved in other tests, which name them.
 const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
+        "restore_error_count",
+        "tests/it/restores.rs",
+        "a_damaged_snapshot_or_a_node_that_does_not_fit_changes_nothing",
+    ),
+    (
+        "restore_rate_limited_count",
+        "tests/it/restores.rs",
+        "an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart",
+    ),
+    (
+        "restore_time",
+        "tests/it/restores.rs",
+        "an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart",
+    ),
+    (
         "auth_failed_count",
         "tests/it/tls.rs",
         "who_is_refused_and_why_is_in_the_log",

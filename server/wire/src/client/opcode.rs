@@ -93,6 +93,8 @@ opcodes! {
     AddWatch = 106, "ADDW";
     /// Identities of the connection.
     WhoAmI = 107, "HOMI";
+    /// Writes of a restore, for the superuser. Apache does not have it.
+    Restore = 0x5152, "REST";
     /// Begin of a session, implied by the connect request; forwarded between servers.
     CreateSession = -10, "SESS";
     /// End the session.
@@ -115,6 +117,7 @@ impl OpCode {
             | Self::SetAcl
             | Self::Check
             | Self::Multi
+            | Self::Restore
             | Self::Reconfig => true,
             Self::Exists
             | Self::GetData

@@ -9,6 +9,7 @@ use crate::data::Acl;
 use crate::error::DecodeError;
 use crate::ids::{Xid, Zxid};
 use crate::jute::{Reader, Writer};
+use crate::txn::TxnBody;
 
 /// `RequestHeader`: the client's number and the operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -169,6 +170,8 @@ pub enum Request {
     },
     /// reconfig.
     Reconfig(ReconfigRequest),
+    /// Writes of a restore, in the form of the transaction that they are to become.
+    Restore(TxnBody),
     /// checkWatches.
     CheckWatches {
         /// What.
@@ -279,6 +282,7 @@ impl Request {
             Self::SetWatches(carried) if carried.persistent.is_some() => OpCode::SetWatches2,
             Self::SetWatches(_) => OpCode::SetWatches,
             Self::SetAcl { .. } => OpCode::SetAcl,
+            Self::Restore(_) => OpCode::Restore,
             Self::Reconfig(_) => OpCode::Reconfig,
             Self::CheckWatches { .. } => OpCode::CheckWatches,
             Self::RemoveWatches { .. } => OpCode::RemoveWatches,
@@ -318,6 +322,7 @@ impl Request {
             | Self::MultiRead(_)
             | Self::SetWatches(_)
             | Self::Reconfig(_)
+            | Self::Restore(_)
             | Self::WhoAmI
             | Self::Auth { .. }
             | Self::Sasl { .. }

@@ -168,6 +168,7 @@ impl Response {
             }
             OpCode::Sasl => Self::Token(r.buffer()?),
             OpCode::Delete
+            | OpCode::Restore
             | OpCode::Ping
             | OpCode::Check
             | OpCode::CheckWatches

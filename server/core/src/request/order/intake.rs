@@ -14,6 +14,7 @@ use super::conn::{Conn, Kept, Submission, Submitted, Waiting};
 use crate::config::AuthSettings;
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
+use crate::request::acl;
 use crate::request::auth::{self, eager};
 use crate::sasl::Judged;
 use crate::status::PeerEvent;
@@ -185,16 +186,18 @@ fn admit(
         }
         _ if !auth::is_enough(settings, &conn.identities) => {
             let code = ErrorCode::SessionClosedRequireSaslAuth;
-            (
-                last(
-                    xid,
-                    NO_ZXID,
-                    code,
-                    "it did not log in with a required scheme (enforce.auth.schemes)",
-                ),
-                None,
-            )
+            let why = "it did not log in with a required scheme (enforce.auth.schemes)";
+            (last(xid, NO_ZXID, code, why), None)
         }
+        // For ordinary clients the operation does not exist, as in Apache.
+        ClientFrame::Request {
+            request: Request::Restore(_),
+            ..
+        }
+        | ClientFrame::Undecodable {
+            op: OpCode::Restore,
+            ..
+        } if !acl::is_super(&conn.identities) => (unknown_operation(xid), None),
         ClientFrame::Throttled { .. } => {
             let code = ErrorCode::ThrottledOp;
             (Waiting::Error { xid, code }, None)
@@ -204,12 +207,18 @@ fn admit(
             let code = ErrorCode::MarshallingError;
             (Waiting::MultiReadError { xid, code }, None)
         }
-        ClientFrame::Unimplemented { .. } => {
-            let code = ErrorCode::Unimplemented;
-            (last(xid, UNKNOWN_ZXID, code, "unknown operation"), None)
-        }
+        ClientFrame::Unimplemented { .. } => (unknown_operation(xid), None),
         ClientFrame::Request { request, body, .. } => admit_request(conn, xid, request, body),
     }
+}
+
+fn unknown_operation(xid: Xid) -> Waiting {
+    last(
+        xid,
+        UNKNOWN_ZXID,
+        ErrorCode::Unimplemented,
+        "unknown operation",
+    )
 }
 
 fn kept(conn: &Conn, op: OpCode, body: Bytes) -> Kept {

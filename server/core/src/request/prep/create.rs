@@ -14,7 +14,7 @@ use crate::request::outstanding::FutureNode;
 use crate::request::{acl, quota};
 
 /// The longest time to live: what the five low bytes of an owner hold.
-const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
+pub(super) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
 /// What the flags of a create ask for (`CreateMode`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl Prep<'_> {
             self.asker.auth,
             &self.asker.cfg.auth,
         )?;
-        let mut parent = self.node(parent_path)?;
+        let parent = self.node(parent_path)?;
         self.require(&parent, perms::CREATE)?;
         let mut path = request.path.clone();
         if mode.sequential {
@@ -92,8 +92,25 @@ impl Prep<'_> {
             let checked = quota::check_create(self.db, &path, request.data.as_ref());
             self.note_quota(&path, checked)?;
         }
-        let zxid = self.asker.zxid;
-        let parent_cversion = parent.counter.wrapping_add(1);
+        let create = CreateTxn {
+            path,
+            data: request.data.clone(),
+            acl: Some(list),
+            kind,
+            parent_cversion: parent.counter.wrapping_add(1),
+            create2: op.replies_with_stat(),
+        };
+        Ok(self.add(parent_path, parent, create))
+    }
+
+    /// Notes a new node, when all is checked.
+    pub(super) fn add(
+        &mut self,
+        parent_path: &str,
+        mut parent: FutureNode,
+        create: CreateTxn,
+    ) -> TxnBody {
+        let (zxid, parent_cversion) = (self.asker.zxid, create.parent_cversion);
         parent.children += 1;
         parent.counter = parent_cversion;
         // After 2^31-1 creations this stands still, and with it the time of the last one; names go on
@@ -103,20 +120,10 @@ impl Prep<'_> {
             parent.stat.pzxid = zxid.to_wire();
         }
         self.out.set(parent_path, zxid, parent);
-        let node = FutureNode::new(
-            request.data.clone(),
-            Some(Arc::from(list.as_slice())),
-            self.new_stat(kind),
-        );
-        self.out.set(&path, zxid, node);
-        Ok(TxnBody::Create(CreateTxn {
-            path,
-            data: request.data.clone(),
-            acl: Some(list),
-            kind,
-            parent_cversion,
-            create2: op.replies_with_stat(),
-        }))
+        let acl = create.acl.as_deref().map(Arc::from);
+        let node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
+        self.out.set(&create.path, zxid, node);
+        TxnBody::Create(create)
     }
 
     fn new_stat(&self, kind: CreateKind) -> StatPersisted {

@@ -11,6 +11,7 @@ mod acls;
 mod kinds;
 mod members;
 mod quotas;
+mod restores;
 
 use super::*;
 use crate::bugs::Bugs;

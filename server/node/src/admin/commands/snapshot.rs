@@ -1,8 +1,6 @@
-//! `snapshot` and `restore`: the whole state over HTTP.
+//! `snapshot`: the state of one moment over HTTP.
 //!
-//! Source: `Commands.SnapshotCommand`, `RestoreCommand` of Apache ZooKeeper 3.9. A snapshot is of the state at
-//! one moment; a restore is refused, because a state that is not in the log would be lost or contradicted at
-//! the next start.
+//! Source: `Commands.SnapshotCommand` of Apache ZooKeeper 3.9.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,13 +34,13 @@ impl Default for Snapshots {
     }
 }
 
-/// When the last snapshot was made, since the process began.
+/// When the last snapshot was made or restored, since the process began.
 #[derive(Debug, Default)]
-struct Limiter(Mutex<Option<Duration>>);
+pub(super) struct Limiter(Mutex<Option<Duration>>);
 
 impl Limiter {
     /// Whether one more may be made at `now`.
-    fn admit(&self, now: Duration, interval: Duration) -> bool {
+    pub(super) fn admit(&self, now: Duration, interval: Duration) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_some_and(|last| now < last + interval) {
             return false;
@@ -114,13 +112,6 @@ pub(super) async fn take(
     ];
     let body = download::send(copy, len, admin.idle_timeout, place);
     (facts, kind, body).into_response()
-}
-
-/// `restore`: refused.
-pub(super) async fn restore() -> Response {
-    let why = "A running server cannot restore a snapshot: stop the servers, and put the snapshot into their \
-               data directories";
-    refused(StatusCode::NOT_IMPLEMENTED, "restore", why)
 }
 
 #[cfg(test)]

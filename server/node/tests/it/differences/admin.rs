@@ -22,18 +22,6 @@ fn a_browser_is_led_from_the_root_to_the_page() {
 }
 
 #[test]
-fn a_state_is_not_restored_while_the_server_runs() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::alone(dir.path(), SUPER_DIGEST);
-    let answer = ask(&server.admin, "POST", "/commands/restore", SUPER);
-    assert!(answer.starts_with("HTTP/1.1 501"), "{answer}");
-    assert!(
-        answer.contains("put the snapshot into their data directories"),
-        "{answer}"
-    );
-}
-
-#[test]
 fn a_snapshot_is_sent_and_not_written() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), SUPER_DIGEST);

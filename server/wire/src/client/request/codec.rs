@@ -10,6 +10,7 @@ use crate::data::Acl;
 use crate::error::DecodeError;
 use crate::ids::Zxid;
 use crate::jute::{Reader, Writer};
+use crate::txn::TxnBody;
 
 impl Request {
     /// Reads the body of operation `op`; `Ok(None)` when this server does not implement it.
@@ -74,6 +75,7 @@ impl Request {
                 new_members: r.string()?,
                 from_config: r.i64()?,
             }),
+            OpCode::Restore => Self::Restore(TxnBody::decode(r.i32()?, r)?),
             OpCode::CheckWatches => Self::CheckWatches {
                 path: r.string()?.unwrap_or_default(),
                 kind: r.i32()?,
@@ -145,6 +147,10 @@ impl Request {
                 w.string(path);
                 acl_or_null(acl.as_deref(), &mut w);
                 w.i32(*version);
+            }
+            Self::Restore(body) => {
+                w.i32(body.kind());
+                body.encode(&mut w);
             }
             Self::Reconfig(change) => {
                 w.string_or_null(change.joining.as_deref());

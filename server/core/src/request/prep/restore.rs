@@ -1,0 +1,100 @@
+//! The writes of a restore: transactions as `db/subtree.rs` has planned them, with their versions and counters.
+//!
+//! The tree may have changed since. A write that does not fit fails, and whoever restores plans again.
+
+use zk_wire::client::ErrorCode;
+use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
+
+use super::create::TTL_MAX_MS;
+use super::{Prep, is_ephemeral, split};
+use crate::db::{CONFIG_PATH, is_valid};
+use crate::request::acl;
+use crate::request::outstanding::FutureNode;
+
+impl Prep<'_> {
+    pub(super) fn restore(&mut self, body: &TxnBody) -> Result<TxnBody, ErrorCode> {
+        self.asker.standing.write?;
+        if !acl::is_super(self.asker.auth) {
+            return Err(ErrorCode::NoAuth);
+        }
+        // Apache's servers cannot apply this one within a multi.
+        if let TxnBody::SetAcl { path, acl, version } = body {
+            let node = self.restorable(path)?;
+            return Ok(self.write_acl(path, node, acl.clone(), *version));
+        }
+        let TxnBody::Multi(ops) = body else {
+            return self.restore_one(body);
+        };
+        self.out.begin();
+        let bodies: Result<Vec<_>, _> = ops.iter().map(|op| self.restore_one(op)).collect();
+        match bodies {
+            Ok(_) => self.out.keep(),
+            Err(_) => self.out.roll_back(),
+        }
+        bodies.map(TxnBody::Multi)
+    }
+
+    fn restore_one(&mut self, body: &TxnBody) -> Result<TxnBody, ErrorCode> {
+        match body {
+            TxnBody::Create(create) => self.restore_node(create),
+            TxnBody::SetData {
+                path,
+                data,
+                version,
+                ..
+            } => {
+                let node = self.restorable(path)?;
+                Ok(self.write_data(path, node, data.as_ref(), *version))
+            }
+            TxnBody::Delete { path, .. } => {
+                self.restorable(path)?;
+                self.delete(path, -1)
+            }
+            TxnBody::CreateSession { .. }
+            | TxnBody::CloseSession { .. }
+            | TxnBody::Error { .. }
+            | TxnBody::SetAcl { .. }
+            | TxnBody::Check { .. }
+            | TxnBody::Multi(_) => Err(ErrorCode::BadArguments),
+        }
+    }
+
+    fn restore_node(&mut self, create: &CreateTxn) -> Result<TxnBody, ErrorCode> {
+        match create.kind {
+            CreateKind::Ttl(_) if !self.asker.cfg.kinds.extended_types => {
+                return Err(ErrorCode::Unimplemented);
+            }
+            CreateKind::Persistent | CreateKind::Container | CreateKind::Ttl(1..=TTL_MAX_MS) => {}
+            CreateKind::Ephemeral | CreateKind::Ttl(_) => return Err(ErrorCode::BadArguments),
+        }
+        if !is_valid(&create.path) {
+            return Err(ErrorCode::BadArguments);
+        }
+        let (parent_path, _) = split(&create.path)?;
+        let parent = self.node(parent_path)?;
+        if self.node(&create.path).is_ok() {
+            return Err(ErrorCode::NodeExists);
+        }
+        if is_ephemeral(&parent) {
+            return Err(ErrorCode::NoChildrenForEphemerals);
+        }
+        let next = parent.stat.cversion.saturating_add(1);
+        let create = CreateTxn {
+            parent_cversion: create.parent_cversion.max(next),
+            ..create.clone()
+        };
+        Ok(self.add(parent_path, parent, create))
+    }
+
+    /// A node that a restore may change. An ephemeral one may be a lock that somebody holds.
+    fn restorable(&self, path: &str) -> Result<FutureNode, ErrorCode> {
+        if !is_valid(path) || path == CONFIG_PATH {
+            return Err(ErrorCode::BadArguments);
+        }
+        let node = self.node(path)?;
+        if is_ephemeral(&node) {
+            return Err(ErrorCode::BadVersion);
+        }
+        Ok(node)
+    }
+}

@@ -1,0 +1,277 @@
+//! Subtrees that are planned, prepared and applied.
+
+use super::*;
+use crate::db::{CONFIG_PATH, Effect, RestoreStep};
+
+fn superuser() -> Bench {
+    let mut b = Bench::new();
+    b.auth.push(Id::new("super", ""));
+    b.cfg.kinds.extended_types = true;
+    b
+}
+
+fn all(b: &mut Bench, writes: impl IntoIterator<Item = Write>) -> Database {
+    for write in writes {
+        check(b, write, 0);
+    }
+    b.apply();
+    b.db.clone()
+}
+
+fn plan(b: &Bench, earlier: &Database, path: &str) -> (Vec<(Effect, String)>, Vec<TxnBody>) {
+    let (mut named, mut writes) = (Vec::new(), Vec::new());
+    let earlier = earlier.only_subtree(path);
+    b.db.check_restore(&earlier, path).unwrap();
+    let planned = b.db.plan_restore::<()>(&earlier, path, &mut |step| {
+        match step {
+            RestoreStep::Node(effect, path) => named.push((effect, path)),
+            RestoreStep::Write(_, body) => writes.push(body),
+        }
+        Ok(())
+    });
+    planned.unwrap();
+    (named, writes)
+}
+
+fn request(body: TxnBody) -> Write {
+    Write::Client(Request::Restore(body))
+}
+
+fn restore(b: &mut Bench, earlier: &Database, path: &str) -> Vec<String> {
+    let (named, writes) = plan(b, earlier, path);
+    all(b, writes.into_iter().map(request));
+    assert_eq!(plan(b, earlier, path).1, [], "nothing is left to do");
+    named
+        .iter()
+        .map(|(effect, path)| format!("{effect:?} {path}"))
+        .collect()
+}
+
+#[test]
+fn sequential_nodes_get_the_next_number_after_a_restore() {
+    let mut b = superuser();
+    all(
+        &mut b,
+        ["/a", "/a/queue", "/a/lock"].map(|path| create(path, 0)),
+    );
+    all(&mut b, [(); 3].map(|()| create("/a/queue/n", 2)));
+    let earlier = all(
+        &mut b,
+        [delete("/a/queue/n0000000002", 0), create("/a/lock/n", 3)],
+    );
+    let mut b = superuser();
+    restore(&mut b, &earlier, "/a");
+    all(&mut b, [create("/a/queue/n", 2), create("/a/lock/n", 3)]);
+    let children = |path| b.db.children(path).collect::<Vec<_>>();
+    assert_eq!(
+        children("/a/queue"),
+        ["n0000000000", "n0000000001", "n0000000003"]
+    );
+    assert_eq!(children("/a/lock"), ["n0000000001"]);
+}
+
+#[test]
+fn a_lock_that_is_held_stays_first_in_its_queue() {
+    let mut b = superuser();
+    let earlier = all(
+        &mut b,
+        [create("/a", 0), create("/a/gone", 0), create("/a/set", 0)],
+    );
+    all(
+        &mut b,
+        [
+            delete("/a/gone", 0),
+            set("/a/set", 0),
+            create("/a/new", 0),
+            create("/a/n", 3),
+            create("/a/up", 0),
+            create("/a/up/e", 1),
+        ],
+    );
+    let named = restore(&mut b, &earlier, "/a");
+    assert_eq!(
+        named,
+        [
+            "Added /a/gone",
+            "Changed /a/set",
+            "Kept /a/up/e",
+            "Kept /a/n0000000003",
+            "Removed /a/new",
+            "Kept /a/up"
+        ]
+    );
+    all(&mut b, [create("/a/n", 3)]);
+    assert!(b.db.node("/a/n0000000006").is_some());
+}
+
+#[test]
+fn a_write_that_does_not_fit_any_more_changes_nothing() {
+    let mut b = superuser();
+    let earlier = all(&mut b, [create("/a", 0), create("/a/gone", 0)]);
+    all(&mut b, [delete("/a/gone", 0), create("/a/new", 0)]);
+    let planned = TxnBody::Multi(plan(&b, &earlier, "/a").1);
+    let before = all(&mut b, [delete("/a/new", 0), create("/a/new", 1)]);
+    check(&mut b, request(planned.clone()), -103);
+    let members = TxnBody::SetData {
+        path: CONFIG_PATH.into(),
+        data: None,
+        version: 1,
+        reconfig: true,
+    };
+    let acl = TxnBody::SetAcl {
+        path: "/a".into(),
+        acl: None,
+        version: 1,
+    };
+    for body in [
+        members,
+        TxnBody::Multi(vec![acl]),
+        TxnBody::CloseSession { paths: None },
+    ] {
+        check(&mut b, request(body), -8);
+    }
+    b.auth.pop();
+    check(&mut b, request(planned), -102);
+    b.apply();
+    assert_eq!(b.db.digest(), before.digest());
+}
+
+#[test]
+fn a_path_that_cannot_be_restored_is_named() {
+    let earlier = all(
+        &mut superuser(),
+        [create("/a", 0), create("/a/b", 0), create("/e", 1)],
+    );
+    for (path, part) in [
+        ("a", "not a path"),
+        ("/a/", "not a path"),
+        ("/b", "did not exist"),
+        ("/e", "ephemeral"),
+        ("/a/b", "restore /a"),
+    ] {
+        let why = Database::new()
+            .check_restore(&earlier.only_subtree(path), path)
+            .unwrap_err();
+        assert!(why.contains(part), "{path}: {why}");
+    }
+}
+
+#[test]
+fn quotas_come_back_with_the_whole_tree_and_count_anew() {
+    let usage = "/zookeeper/quota/a/zookeeper_stats";
+    let paths = [
+        "/a",
+        "/zookeeper/quota/a",
+        "/zookeeper/quota/a/zookeeper_limits",
+        usage,
+        "/a/b",
+        "/a/b/c",
+        "/a/b/c/d",
+        "/a/b/c/d/e",
+    ];
+    let earlier = all(&mut superuser(), paths.map(|path| create(path, 0)));
+    let mut b = superuser();
+    restore(&mut b, &earlier, "/");
+    assert_eq!(
+        b.db.node(usage).unwrap().data(),
+        earlier.node(usage).unwrap().data()
+    );
+}
+
+const PATHS: [&str; 8] = [
+    "/a", "/a/x", "/a/y", "/a/x/1", "/a/x/2", "/a/y/1", "/ab", "/ab/x",
+];
+
+fn random_writes(b: &mut Bench, state: &mut u64) -> Database {
+    let mut next = || {
+        *state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        state.to_be_bytes()[0]
+    };
+    for _ in 0..60 {
+        let path = PATHS[usize::from(next()) % PATHS.len()];
+        let of_kind = |op, flags, ttl_ms| {
+            let create = CreateRequest {
+                ttl_ms,
+                ..create_request(path, flags)
+            };
+            Write::Client(Request::Create { create, op })
+        };
+        let write = match next() % 10 {
+            0 | 1 => create(path, 0),
+            2 if path != "/a" => create(path, 1),
+            3 => of_kind(CreateOp::Container, 4, NO_TTL),
+            4 => of_kind(CreateOp::Ttl, 5, 5000),
+            5 => set(path, -1),
+            6 => {
+                let acl = Some(vec![Acl::world(i32::from(next() % 32))]);
+                Write::Client(Request::SetAcl {
+                    path: path.into(),
+                    acl,
+                    version: -1,
+                })
+            }
+            _ => delete(path, -1),
+        };
+        b.prep(1, write);
+    }
+    all(b, [])
+}
+
+#[test]
+fn random_subtrees_come_back_and_nothing_else_changes() {
+    for seed in 0..2000 {
+        let (mut b, mut state) = (superuser(), seed);
+        all(&mut b, [create("/a", 0)]);
+        let earlier = random_writes(&mut b, &mut state);
+        if earlier.node("/a").is_none() {
+            continue;
+        }
+        let before = random_writes(&mut b, &mut state);
+        restore(&mut b, &earlier, "/a");
+        let held: Vec<_> = before.ephemerals().map(|(_, path)| path).collect();
+        let is_below = |path: &str, above: &str| path.starts_with(&format!("{above}/"));
+        for path in PATHS {
+            let at = format!("seed {seed}, {path}");
+            let [then, was, now] = [&earlier, &before, &b.db].map(|db| db.node(path));
+            if path.starts_with("/ab") || held.iter().any(|e| e == path || is_below(path, e)) {
+                assert_eq!(
+                    now.map(|n| n.head.digest),
+                    was.map(|n| n.head.digest),
+                    "{at}"
+                );
+            } else if let Some(then) = then.filter(|n| n.stat().ephemeral_owner == 0) {
+                let now = now.unwrap();
+                assert_eq!(
+                    (now.data(), b.db.acl_of(&now)),
+                    (then.data(), earlier.acl_of(&then)),
+                    "{at}"
+                );
+                let (now, then) = (now.head.stat, then.head.stat);
+                assert_eq!(
+                    (now.version, now.aversion),
+                    (then.version, then.aversion),
+                    "{at}"
+                );
+                match was {
+                    Some(was) => assert!(
+                        now.cversion >= then.cversion.max(was.head.stat.cversion),
+                        "{at}"
+                    ),
+                    None => assert_eq!(
+                        (now.cversion, now.ephemeral_owner),
+                        (then.cversion, then.ephemeral_owner),
+                        "{at}"
+                    ),
+                }
+            } else {
+                assert_eq!(
+                    now.is_some(),
+                    held.iter().any(|e| is_below(e, path)),
+                    "{at}"
+                );
+            }
+        }
+    }
+}

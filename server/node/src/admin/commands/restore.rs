@@ -1,0 +1,102 @@
+//! `restore`: the tree becomes that of the snapshot in the request.
+//!
+//! Apache's `RestoreCommand` replaces the memory of one server. Here the difference is written as transactions, so it
+//! reaches all servers and survives a restart.
+
+use std::io;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use futures::StreamExt;
+use tokio::io::AsyncWriteExt;
+use tokio::task::spawn_blocking;
+use zk_core::Database;
+
+use super::{Shared, answer, refused};
+use crate::admin::json::Json;
+use crate::admin::restore::status_of;
+use crate::monitor::Monitor;
+use crate::restore::staged::Staged;
+use crate::restore::{self, RestoreError};
+
+const NAME: &str = "restore";
+
+/// Handles the request.
+pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
+    let monitor = &shared.monitor;
+    let Some(admin) = monitor
+        .settings
+        .admin
+        .as_ref()
+        .filter(|admin| admin.restore_enabled)
+    else {
+        return refused(
+            StatusCode::SERVICE_UNAVAILABLE,
+            NAME,
+            "Restore command is disabled",
+        );
+    };
+    if !shared
+        .restores
+        .admit(monitor.clock.elapsed(), admin.restore_interval)
+    {
+        monitor.metrics.restore_rate_limited.inc();
+        return refused(StatusCode::TOO_MANY_REQUESTS, NAME, "Rate limit exceeded");
+    }
+    match run(&shared, body).await {
+        Ok(zxid) => answer(
+            StatusCode::OK,
+            vec![("last_zxid".into(), Json::count(zxid))],
+            NAME,
+            None,
+        ),
+        Err(error) => refused(status_of(&error), NAME, &error.to_string()),
+    }
+}
+
+/// Gives the zxid of the snapshot.
+async fn run(shared: &Shared, body: Body) -> Result<u64, RestoreError> {
+    let restore = shared.restorer.begin()?;
+    let received = receive(&shared.monitor, body).await;
+    let earlier = received.inspect_err(|_| shared.monitor.metrics.restore_errors.inc())?;
+    let zxid = earlier.last_applied().as_u64();
+    restore.run(earlier, "/".into()).await?;
+    Ok(zxid)
+}
+
+/// The snapshot waits on the disk until all of it is there.
+async fn receive(monitor: &Monitor, body: Body) -> Result<Database, RestoreError> {
+    let failed = |e: io::Error| {
+        RestoreError::Refused(format!(
+            "cannot keep the snapshot in the data directory: {e}"
+        ))
+    };
+    let data_dir = monitor.settings.data_dir.clone();
+    let staged = spawn_blocking(move || Staged::open(&data_dir))
+        .await?
+        .map_err(failed)?;
+    let mut file = tokio::fs::File::create(staged.snapshot())
+        .await
+        .map_err(failed)?;
+    let (mut pieces, mut len) = (body.into_data_stream(), 0);
+    while let Some(piece) = pieces.next().await {
+        let piece = piece.map_err(|e| {
+            RestoreError::Refused(format!(
+                "{e}; the upload may take as long as admin.idleTimeout"
+            ))
+        })?;
+        len += piece.len() as u64;
+        restore::check_memory(len)?;
+        staged.check_room(len).map_err(failed)?;
+        file.write_all(&piece).await.map_err(failed)?;
+    }
+    file.flush().await.map_err(failed)?;
+    if len == 0 {
+        return Err(RestoreError::Refused(
+            "the request has no body; send a snapshot".into(),
+        ));
+    }
+    restore::load(staged.snapshot()).await
+}

@@ -1,0 +1,45 @@
+//! `POST /v1/restore`: restores the subtree that `quorate restore --path` has put into the data directory.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use tokio::task::spawn_blocking;
+
+use super::failure::failure;
+use crate::restore::{self, RestoreError, Restorer, Summary, staged};
+
+/// Handles the request.
+pub(super) async fn post(State(restorer): State<Restorer>) -> Response {
+    match run(&restorer).await {
+        Ok(summary) => Json(summary).into_response(),
+        Err(error) => failure(status_of(&error), error.to_string()),
+    }
+}
+
+/// The status of the answer.
+pub(super) fn status_of(error: &RestoreError) -> StatusCode {
+    match error {
+        RestoreError::Busy => StatusCode::CONFLICT,
+        RestoreError::Refused(_) => StatusCode::BAD_REQUEST,
+        RestoreError::Incomplete(_) | RestoreError::Task(_) => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+async fn run(restorer: &Restorer) -> Result<Summary, RestoreError> {
+    let restore = restorer.begin()?;
+    let data_dir = restorer.port.monitor.settings.data_dir.clone();
+    let taken = spawn_blocking(move || staged::take(&data_dir)).await?;
+    let (request, file, len) = taken.map_err(|e| {
+        RestoreError::Refused(format!(
+            "the server finds no subtree in its data directory ({e}); run quorate restore --path as the server's user, \
+             with its dataDir as --data-dir"
+        ))
+    })?;
+    restore::check_memory(len)?;
+    let earlier = restore::load(file).await?;
+    match request.preview {
+        true => restore.preview(&earlier, &request.path).await,
+        false => restore.run(earlier, request.path).await,
+    }
+}

@@ -1,0 +1,63 @@
+//! `quorate restore --path`: gives a subtree of an earlier state to a running server.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_backup::BackupError;
+use tokio::task::spawn_blocking;
+use zk_core::Database;
+
+use super::server::{self, AskError};
+use super::{Failure, print};
+use crate::restore::Summary;
+use crate::restore::staged::{Staged, StagedRequest};
+use crate::status;
+
+/// The server gives up by itself when its writes get no answer. This is for one that hangs.
+const ANSWER_MAX: Duration = Duration::from_secs(3600);
+
+/// Has the server restore the subtree, or only compare it, and prints what it says.
+pub(super) async fn restore(
+    state: Database,
+    request: StagedRequest,
+    data_dir: &Path,
+    admin: &str,
+) -> Result<(), Failure> {
+    let address = server::admin_address(admin).await?;
+    let (path, zxid) = (&request.path, state.last_applied());
+    let failed = |source| BackupError::File {
+        path: data_dir.to_owned(),
+        source,
+    };
+    let staged = Staged::open(data_dir).map_err(failed)?;
+    staged
+        .put(&state.only_subtree(path), &request)
+        .map_err(failed)?;
+    drop(state);
+    let asked = spawn_blocking(move || status::request(&address, "POST /v1/restore", ANSWER_MAX));
+    let answer = asked
+        .await
+        .map_err(AskError::from)?
+        .map_err(AskError::from)?;
+    if let Some(why) = answer.get("error").and_then(|why| why.as_str()) {
+        return Err(io::Error::other(why).into());
+    }
+    let summary: Summary = serde_json::from_value(answer).map_err(io::Error::from)?;
+    for line in summary.lines() {
+        print(&line);
+    }
+    let done = if request.preview {
+        "preview of"
+    } else {
+        "restored"
+    };
+    print(&format!(
+        "{done} {path} as of zxid {zxid}: {}",
+        summary.counts()
+    ));
+    if request.preview {
+        eprintln!("nothing was changed; add --yes to restore");
+    }
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! A session with all rights within the process, for more than one request.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use thiserror::Error;
+use tokio::time::{Instant, timeout, timeout_at};
+use zk_wire::Xid;
+use zk_wire::client::Request;
+
+use super::in_process::{Link, all_rights};
+use super::listener::ClientPort;
+
+/// Longer than a connection is suspended during a leader change, and shorter than the session.
+const ANSWER_MAX: Duration = Duration::from_secs(20);
+
+/// Longest answer that is taken, bytes.
+const ANSWER_LEN_MAX: usize = 4 << 20;
+
+const PING_XID: Xid = Xid(-2);
+
+/// A request did not succeed.
+#[derive(Debug, Error)]
+pub(crate) enum CallError {
+    #[error("error {0} of the client protocol")]
+    Code(i32),
+    #[error("{0}")]
+    Closed(String),
+    #[error("no answer in time")]
+    Late,
+}
+
+/// The session.
+pub(crate) struct Superuser {
+    link: Link,
+    last_xid: i32,
+}
+
+impl Superuser {
+    pub(crate) async fn connect(port: &Arc<ClientPort>) -> Result<Self, CallError> {
+        let deadline = Instant::now() + ANSWER_MAX;
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let mut link = Link::begin(port, address, all_rights(port), deadline, ANSWER_LEN_MAX);
+        let connected = timeout_at(deadline, link.connect()).await;
+        connected
+            .map_err(|_| CallError::Late)?
+            .map_err(CallError::Closed)?;
+        Ok(Self { link, last_xid: 0 })
+    }
+
+    /// Sends a request and waits until it has succeeded.
+    pub(crate) async fn call(&mut self, request: &Request) -> Result<(), CallError> {
+        let xid = if *request == Request::Ping {
+            PING_XID
+        } else {
+            self.next_xid()
+        };
+        let answer = timeout(ANSWER_MAX, self.link.ask(xid, request)).await;
+        match answer
+            .map_err(|_| CallError::Late)?
+            .map_err(CallError::Closed)?
+        {
+            (0, _) => Ok(()),
+            (code, _) => Err(CallError::Code(code)),
+        }
+    }
+
+    pub(crate) async fn close(mut self) {
+        let xid = self.next_xid();
+        self.link.close(xid).await;
+    }
+
+    fn next_xid(&mut self) -> Xid {
+        self.last_xid = self.last_xid % i32::MAX + 1;
+        Xid(self.last_xid)
+    }
+}

@@ -1,0 +1,233 @@
+//! Restores a subtree into the running ensemble: the server compares it with its own tree, and writes the difference
+//! as a client with all rights.
+
+mod batches;
+pub(crate) mod staged;
+mod summary;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorate_backup::{BackupError, Origin, Target};
+use thiserror::Error;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+use zk_core::Database;
+use zk_wire::client::{ErrorCode, Request};
+
+pub(crate) use self::summary::Summary;
+use crate::client_port::{CallError, ClientPort, Superuser};
+use crate::memory;
+
+/// A restore plans again when the leader changes, or a client writes into the subtree.
+const ATTEMPTS_MAX: u32 = 10;
+
+/// Pause before the next attempt, times the number of those that failed.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The session must live while large parts without a difference are compared.
+const PING_EVERY: Duration = Duration::from_millis(300);
+
+/// Why a restore did not come to its end.
+#[derive(Debug, Error)]
+pub(crate) enum RestoreError {
+    #[error("another restore is running on this server; try again when it has finished")]
+    Busy,
+    #[error("{0}; nothing was changed")]
+    Refused(String),
+    #[error("{0}. The restore may be incomplete: run it again")]
+    Incomplete(String),
+    #[error("the restore was stopped: {0}")]
+    Task(#[from] JoinError),
+}
+
+impl From<BackupError> for RestoreError {
+    fn from(error: BackupError) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
+/// The restores of one server.
+#[derive(Debug, Clone)]
+pub(crate) struct Restorer {
+    pub(crate) port: Arc<ClientPort>,
+    place: Arc<Semaphore>,
+}
+
+/// The one restore that may run.
+#[derive(Debug)]
+pub(crate) struct Restore {
+    port: Arc<ClientPort>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Restorer {
+    pub(crate) fn new(port: Arc<ClientPort>) -> Self {
+        let place = Arc::new(Semaphore::new(1));
+        Self { port, place }
+    }
+
+    pub(crate) fn begin(&self) -> Result<Restore, RestoreError> {
+        let place = self.place.clone().try_acquire_owned();
+        Ok(Restore {
+            port: self.port.clone(),
+            _place: place.map_err(|_| RestoreError::Busy)?,
+        })
+    }
+}
+
+/// Checks that a snapshot of `len` bytes fits into memory beside the tree.
+pub(crate) fn check_memory(len: u64) -> Result<(), RestoreError> {
+    let max = memory::restore_bytes();
+    if len > max {
+        return Err(RestoreError::Refused(format!(
+            "the snapshot is larger than {max} bytes, a quarter of this server's memory; restore smaller subtrees"
+        )));
+    }
+    Ok(())
+}
+
+/// Reads a snapshot file.
+pub(crate) async fn load(file: PathBuf) -> Result<Database, RestoreError> {
+    Ok(quorate_backup::read_state(Origin::Snapshot(file), Target::Newest).await?)
+}
+
+impl Restore {
+    /// What a restore would change.
+    pub(crate) async fn preview(
+        &self,
+        earlier: &Database,
+        path: &str,
+    ) -> Result<Summary, RestoreError> {
+        let refused =
+            |error: CallError| RestoreError::Refused(format!("this server has no leader: {error}"));
+        let (client, present) = self.connect().await.map_err(refused)?;
+        client.close().await;
+        let (earlier, path, monitor) =
+            (earlier.clone(), path.to_owned(), self.port.monitor.clone());
+        let summary =
+            spawn_blocking(move || Summary::of(&present, &earlier, &path, &monitor.settings));
+        summary.await?.map_err(RestoreError::Refused)
+    }
+
+    /// Restores. It goes on when the caller goes away.
+    pub(crate) async fn run(
+        self,
+        earlier: Database,
+        path: String,
+    ) -> Result<Summary, RestoreError> {
+        let work = async move {
+            let began = Instant::now();
+            let outcome = self.write_all(&earlier, &path).await;
+            let metrics = &self.port.monitor.metrics;
+            match &outcome {
+                Ok(summary) => {
+                    metrics.restore_time.observe_ms(began.elapsed());
+                    info!(
+                        "restored {path:?} as of zxid {}: {}",
+                        earlier.last_applied(),
+                        summary.counts()
+                    );
+                }
+                Err(error) => {
+                    metrics.restore_errors.inc();
+                    warn!("the restore of {path:?} failed: {error}");
+                }
+            }
+            outcome
+        };
+        tokio::spawn(work).await?
+    }
+
+    async fn write_all(&self, earlier: &Database, path: &str) -> Result<Summary, RestoreError> {
+        let summary = self.preview(earlier, path).await?;
+        let mut failed = 0;
+        while let Err(error) = self.attempt(earlier, path).await? {
+            failed += 1;
+            let (why, may_pass) = explain(&error);
+            if !may_pass || failed == ATTEMPTS_MAX {
+                return Err(RestoreError::Incomplete(why));
+            }
+            info!("the restore of {path:?} compares the trees again: {why}");
+            sleep(RETRY_PAUSE * failed).await;
+        }
+        Ok(summary)
+    }
+
+    /// Opens a session, and gives the tree with all that was committed before.
+    async fn connect(&self) -> Result<(Superuser, Database), CallError> {
+        let mut client = Superuser::connect(&self.port).await?;
+        client
+            .call(&Request::Sync {
+                path: Some("/".into()),
+            })
+            .await?;
+        let present = self
+            .port
+            .monitor
+            .queries
+            .ask(|peer| peer.database().clone());
+        let stops = || CallError::Closed("the server is shutting down".into());
+        Ok((client, present.await.ok_or_else(stops)?))
+    }
+
+    /// Writes the present difference, one request at a time: so other clients wait for one batch at most.
+    async fn attempt(
+        &self,
+        earlier: &Database,
+        path: &str,
+    ) -> Result<Result<(), CallError>, JoinError> {
+        let (mut client, present) = match self.connect().await {
+            Ok(connected) => connected,
+            Err(error) => return Ok(Err(error)),
+        };
+        let (sender, mut batches) = mpsc::channel(2);
+        let (earlier, path) = (earlier.clone(), path.to_owned());
+        let len_max = self.port.monitor.settings.limits.jute_maxbuffer;
+        let planning =
+            spawn_blocking(move || batches::send(&present, &earlier, &path, len_max, &sender));
+        let mut outcome = Ok(());
+        while outcome.is_ok() {
+            let request = match timeout(PING_EVERY, batches.recv()).await {
+                Ok(Some(body)) => Request::Restore(body),
+                Ok(None) => break,
+                Err(_) => Request::Ping,
+            };
+            outcome = client.call(&request).await;
+        }
+        drop(batches);
+        client.close().await;
+        // Sending fails only after a write has.
+        let is_sent = planning.await?.is_ok();
+        debug_assert!(is_sent || outcome.is_err());
+        Ok(outcome)
+    }
+}
+
+/// Why an attempt failed, and whether another one may succeed.
+fn explain(error: &CallError) -> (String, bool) {
+    use ErrorCode::{
+        BadVersion, NoChildrenForEphemerals, NoNode, NodeExists, NotEmpty, SessionExpired,
+        ThrottledOp,
+    };
+    match error {
+        CallError::Code(code) => match ErrorCode::from_wire(*code) {
+            Some(NoNode | NodeExists | NotEmpty | BadVersion | NoChildrenForEphemerals) => (
+                "clients create or delete nodes in the subtree; stop them".into(),
+                true,
+            ),
+            other => (
+                error.to_string(),
+                matches!(other, Some(SessionExpired | ThrottledOp)),
+            ),
+        },
+        CallError::Closed(_) => (error.to_string(), true),
+        CallError::Late => {
+            let why = "the leader does not answer; it must be a Quorate server that can restore";
+            (why.into(), false)
+        }
+    }
+}

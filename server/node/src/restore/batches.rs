@@ -1,0 +1,60 @@
+//! Packs the writes of a restore into requests.
+
+use tokio::sync::mpsc::Sender;
+use zk_core::Database;
+use zk_core::db::RestoreStep;
+use zk_wire::client::{Request, RequestHeader};
+use zk_wire::txn::TxnBody;
+
+/// Other clients wait while a batch is applied, so it is small.
+const BATCH_LEN_MAX: usize = 16 << 10;
+
+/// Nobody takes the batches any more.
+#[derive(Debug)]
+pub(super) struct Stopped;
+
+/// Length of the request with only this write, bytes. In a batch it takes less.
+pub(super) fn request_len(body: &TxnBody) -> usize {
+    RequestHeader::LEN + Request::Restore(body.clone()).encode().len()
+}
+
+/// Sends all writes, in requests of `len_max` bytes at most. It blocks.
+pub(super) fn send(
+    present: &Database,
+    earlier: &Database,
+    path: &str,
+    len_max: usize,
+    to: &Sender<TxnBody>,
+) -> Result<(), Stopped> {
+    let room = len_max
+        .min(BATCH_LEN_MAX)
+        .saturating_sub(request_len(&TxnBody::Multi(Vec::new())));
+    let send = |body| to.blocking_send(body).map_err(|_| Stopped);
+    let flush = |ops: &mut Vec<TxnBody>| match ops.is_empty() {
+        true => Ok(()),
+        false => send(TxnBody::Multi(std::mem::take(ops))),
+    };
+    let (mut ops, mut used) = (Vec::new(), 0);
+    present.plan_restore(earlier, path, &mut |step| {
+        let RestoreStep::Write(_, body) = step else {
+            return Ok(());
+        };
+        let len = request_len(&body);
+        let is_alone = len > room || matches!(body, TxnBody::SetAcl { .. });
+        if is_alone || used + len > room {
+            flush(&mut ops)?;
+            used = 0;
+        }
+        if is_alone {
+            return send(body);
+        }
+        used += len;
+        if let TxnBody::Multi(together) = body {
+            ops.extend(together);
+        } else {
+            ops.push(body);
+        }
+        Ok(())
+    })?;
+    flush(&mut ops)
+}

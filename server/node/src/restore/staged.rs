@@ -1,0 +1,147 @@
+//! How `quorate restore --path` gives a subtree to a running server: as files in its data directory.
+//!
+//! Whoever can write there owns the data anyway, so no password is needed. The request to the admin port has no
+//! arguments: somebody who can only reach the port has no say in what is restored.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use zk_core::Database;
+use zk_storage::{Fs, StdFs};
+
+const DIRECTORY: &str = "quorate-restore";
+const SNAPSHOT: &str = "subtree";
+const REQUEST: &str = "request.json";
+
+/// The disk keeps this many times the snapshot free: the log needs it for the restore.
+const SPARE_FACTOR: u64 = 2;
+
+/// What to do with the snapshot.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StagedRequest {
+    pub(crate) path: String,
+    pub(crate) preview: bool,
+}
+
+/// The directory, locked. Its files go with this.
+#[derive(Debug)]
+pub(crate) struct Staged {
+    dir: PathBuf,
+    _lock: File,
+}
+
+impl Staged {
+    /// Takes the directory.
+    pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
+        let dir = data_dir.join(DIRECTORY);
+        if !dir.is_dir() {
+            DirBuilder::new().mode(0o700).create(&dir)?;
+        }
+        let busy =
+            || io::Error::other("another restore is running; try again when it has finished");
+        let lock = StdFs.lock_dir(&dir)?.ok_or_else(busy)?;
+        // A process that was killed may have left its request.
+        remove(&dir.join(REQUEST))?;
+        Ok(Self { dir, _lock: lock })
+    }
+
+    /// Where the snapshot belongs.
+    pub(crate) fn snapshot(&self) -> PathBuf {
+        self.dir.join(SNAPSHOT)
+    }
+
+    /// Checks that the disk has room for a snapshot of `len` bytes.
+    pub(crate) fn check_room(&self, len: u64) -> io::Result<()> {
+        let disk = rustix::fs::statvfs(&self.dir)?;
+        let (free, needed) = (
+            disk.f_bavail.saturating_mul(disk.f_frsize),
+            len.saturating_mul(SPARE_FACTOR + 1),
+        );
+        if free < needed {
+            return Err(io::Error::other(format!(
+                "the restore needs {needed} bytes, but {free} are free; enlarge the disk"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Writes both files.
+    pub(crate) fn put(&self, state: &Database, request: &StagedRequest) -> io::Result<()> {
+        self.check_room(state.snapshot_len())?;
+        let mut file = BufWriter::new(File::create(self.snapshot())?);
+        zk_storage::snapshot_file(
+            &mut file,
+            state.snapshot(),
+            state.last_applied(),
+            state.digest(),
+        )?;
+        file.flush()?;
+        fs::write(self.dir.join(REQUEST), serde_json::to_vec(request)?)
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        for file in [REQUEST, SNAPSHOT].map(|name| self.dir.join(name)) {
+            if let Err(e) = remove(&file) {
+                tracing::warn!("cannot remove {}: {e}", file.display());
+            }
+        }
+    }
+}
+
+/// For the server: takes the request, once. Gives it with the snapshot file and its length.
+pub(crate) fn take(data_dir: &Path) -> io::Result<(StagedRequest, PathBuf, u64)> {
+    let dir = data_dir.join(DIRECTORY);
+    if StdFs.lock_dir(&dir)?.is_some() {
+        return Err(io::Error::other("no process is waiting for a restore"));
+    }
+    let request = serde_json::from_slice(&fs::read(dir.join(REQUEST))?)?;
+    fs::remove_file(dir.join(REQUEST))?;
+    let file = dir.join(SNAPSHOT);
+    let len = fs::metadata(&file)?.len();
+    Ok((request, file, len))
+}
+
+fn remove(file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_counts_once_and_only_while_its_process_waits() {
+        let dir = tempfile::tempdir().unwrap();
+        let request = StagedRequest {
+            path: "/a".into(),
+            preview: false,
+        };
+        let staged = Staged::open(dir.path()).unwrap();
+        assert!(Staged::open(dir.path()).is_err());
+        assert!(staged.check_room(u64::MAX).is_err());
+        staged.put(&Database::new(), &request).unwrap();
+        let left = tempfile::tempdir().unwrap();
+        fs::create_dir(left.path().join(DIRECTORY)).unwrap();
+        for name in [REQUEST, SNAPSHOT] {
+            fs::copy(
+                staged.dir.join(name),
+                left.path().join(DIRECTORY).join(name),
+            )
+            .unwrap();
+        }
+        assert!(take(left.path()).is_err());
+        assert_eq!(take(dir.path()).unwrap().0.path, "/a");
+        assert!(take(dir.path()).is_err());
+        let file = staged.snapshot();
+        drop(staged);
+        assert!(!file.exists());
+    }
+}

@@ -1,0 +1,113 @@
+//! What a restore changes, and whether this ensemble can take it.
+
+use serde::{Deserialize, Serialize};
+use zk_core::Database;
+use zk_core::db::{Effect, RestoreStep};
+use zk_wire::txn::{CreateKind, TxnBody};
+
+use super::batches::request_len;
+use crate::config::Settings;
+
+/// Paths that are listed of each kind.
+const LISTED_MAX: usize = 20;
+
+/// Characters that are shown of a path.
+const PATH_LEN_MAX: usize = 500;
+
+/// The answer of `/v1/restore`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    added: Nodes,
+    changed: Nodes,
+    removed: Nodes,
+    kept: Nodes,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Nodes {
+    count: usize,
+    /// The first ones.
+    paths: Vec<String>,
+}
+
+impl Summary {
+    /// Compares the trees; an error says what stands in the way. It blocks.
+    pub(super) fn of(
+        present: &Database,
+        earlier: &Database,
+        path: &str,
+        settings: &Settings,
+    ) -> Result<Self, String> {
+        present.check_restore(earlier, path)?;
+        let mut summary = Self::default();
+        present.plan_restore(earlier, path, &mut |step| match step {
+            RestoreStep::Node(effect, path) => {
+                summary.count(effect, &path);
+                Ok(())
+            }
+            RestoreStep::Write(path, body) => check(&path, &body, settings),
+        })?;
+        Ok(summary)
+    }
+
+    fn count(&mut self, effect: Effect, path: &str) {
+        let nodes = match effect {
+            Effect::Added => &mut self.added,
+            Effect::Changed => &mut self.changed,
+            Effect::Removed => &mut self.removed,
+            Effect::Kept => &mut self.kept,
+        };
+        nodes.count += 1;
+        if nodes.paths.len() < LISTED_MAX {
+            nodes.paths.push(path.chars().take(PATH_LEN_MAX).collect());
+        }
+    }
+
+    fn kinds(&self) -> [(&'static str, &Nodes); 4] {
+        [
+            ("added", &self.added),
+            ("changed", &self.changed),
+            ("removed", &self.removed),
+            ("kept", &self.kept),
+        ]
+    }
+
+    /// The numbers, in one line.
+    pub(crate) fn counts(&self) -> String {
+        self.kinds()
+            .map(|(kind, nodes)| format!("{} {kind}", nodes.count))
+            .join(", ")
+    }
+
+    /// A line for each of the first nodes.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (kind, nodes) in self.kinds() {
+            lines.extend(nodes.paths.iter().map(|path| format!("{kind:8}{path}")));
+            if nodes.count > nodes.paths.len() {
+                lines.push(format!(
+                    "{kind:8}and {} more",
+                    nodes.count - nodes.paths.len()
+                ));
+            }
+        }
+        lines
+    }
+}
+
+fn check(path: &str, body: &TxnBody, settings: &Settings) -> Result<(), String> {
+    let (len, len_max) = (request_len(body), settings.limits.jute_maxbuffer);
+    if len > len_max {
+        return Err(format!(
+            "{path:?} needs a request of {len} bytes; raise jute.maxbuffer on all servers, it is {len_max}"
+        ));
+    }
+    let has_ttl =
+        matches!(body, TxnBody::Create(create) if matches!(create.kind, CreateKind::Ttl(_)));
+    if has_ttl && !settings.kinds.extended_types {
+        return Err(format!(
+            "{path:?} is a TTL node; set extendedTypesEnabled=true on all servers"
+        ));
+    }
+    Ok(())
+}
