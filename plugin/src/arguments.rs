@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use k8s_openapi::jiff::Timestamp;
 
 /// Longest wait, seconds: a day.
 const WAIT_MAX_S: u64 = 24 * 60 * 60;
@@ -46,6 +47,8 @@ pub enum Command {
     Recover(Recover),
     /// Upload the last writes to the backup, and show how far it is
     Backup(Backup),
+    /// Bring a subtree back from the backup, while the ensemble runs
+    Restore(Restore),
     /// Show the events of an ensemble and its StatefulSets, pods and volumes, oldest first
     Events(Events),
     /// Read and change znodes with the commands of zkCli
@@ -125,6 +128,32 @@ pub struct Recover {
 pub struct Backup {
     /// Name of the ensemble
     pub name: String,
+}
+
+/// `restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    /// Name of the ensemble
+    pub name: String,
+    /// The top node of the subtree, such as /orders
+    pub path: String,
+    /// Restore it as of this time, such as 2026-07-01T12:00:00Z
+    #[arg(
+        long,
+        value_name = "TIME",
+        required_unless_present = "zxid",
+        conflicts_with = "zxid"
+    )]
+    pub at: Option<Timestamp>,
+    /// Restore it as of this transaction
+    #[arg(long)]
+    pub zxid: Option<String>,
+    /// Only show what would be added, changed and removed
+    #[arg(long, conflicts_with = "yes")]
+    pub dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// `events`.

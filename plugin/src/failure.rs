@@ -118,7 +118,13 @@ pub enum Failure {
         /// Its namespace.
         namespace: String,
     },
-    /// There is nothing to recover, or it was not wanted.
+    /// The person did not agree.
+    #[error("nothing was changed")]
+    Declined,
+    /// A command in a pod cannot run, or failed.
+    #[error("{0}")]
+    Command(String),
+    /// There is nothing to recover.
     #[error("{0}")]
     NotLost(String),
     /// It takes too long.

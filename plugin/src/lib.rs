@@ -4,7 +4,7 @@
 //! arguments --> cluster (objects) ---+
 //!               admin (servers) -----+--> view --> tree, advice --> text
 //! ```
-//! Only `cluster`, `admin`, `forward` and the commands themselves talk to the outside; what is shown
+//! Only `cluster`, `admin`, `forward`, `exec` and the commands themselves talk to the outside; what is shown
 //! follows from a view, and is made by functions without any other input.
 
 pub mod admin;
@@ -12,7 +12,9 @@ pub mod advice;
 pub mod arguments;
 pub mod backup;
 pub mod cluster;
+mod confirm;
 pub mod events;
+mod exec;
 pub mod failure;
 pub mod forward;
 #[cfg(test)]
@@ -24,6 +26,7 @@ pub mod proxy;
 pub mod recover;
 pub mod report;
 pub mod restart;
+pub mod restore;
 pub mod status;
 pub mod text;
 pub mod transfer;

@@ -6,7 +6,7 @@ use clap::Parser;
 use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
-use quorate_plugin::{backup, events, recover, restart, status, transfer, zk};
+use quorate_plugin::{backup, events, recover, restart, restore, status, transfer, zk};
 
 /// Exit code when what was asked for was not done.
 const FAILED: u8 = 1;
@@ -33,6 +33,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Status(asked) => runtime.block_on(status::run(&cluster, asked)),
         Command::Transfer(asked) => runtime.block_on(transfer::run(&cluster, asked)),
         Command::Backup(asked) => runtime.block_on(backup::run(&cluster, asked)),
+        Command::Restore(asked) => runtime.block_on(restore::run(&cluster, asked)),
         Command::Restart(asked) => runtime.block_on(restart::run(&cluster, asked)),
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),

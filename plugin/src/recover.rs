@@ -2,7 +2,6 @@
 
 mod left;
 
-use std::io::{BufRead as _, Write as _};
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
@@ -13,6 +12,7 @@ use quorate_operator::ensemble::recovery::{RECOVER_ANNOTATION, Request, parse_zx
 use self::left::survey;
 use crate::arguments::Recover;
 use crate::cluster::Cluster;
+use crate::confirm::agrees;
 use crate::failure::Failure;
 use crate::forward;
 use crate::status::look;
@@ -51,7 +51,7 @@ pub async fn run(cluster: &Cluster, asked: &Recover) -> Result<u8, Failure> {
         None => from.zxid,
     };
     if !asked.yes && !agrees(name)? {
-        return Err(Failure::NotLost("nothing was changed".to_owned()));
+        return Err(Failure::Declined);
     }
     let request = Request {
         from: from.pod.clone(),
@@ -66,19 +66,6 @@ pub async fn run(cluster: &Cluster, asked: &Recover) -> Result<u8, Failure> {
 
 fn no_zxid(zxid: &str) -> String {
     format!("{zxid:?} is not a zxid; write it as the table shows it, such as 0x500000012")
-}
-
-/// Asks for the name of the ensemble; true when it was typed.
-fn agrees(name: &str) -> Result<bool, Failure> {
-    anstream::print!("\nTo continue, type the name of the ensemble: ");
-    let failed = |error| Failure::System("cannot ask", error);
-    std::io::stdout().flush().map_err(failed)?;
-    let mut typed = String::new();
-    std::io::stdin()
-        .lock()
-        .read_line(&mut typed)
-        .map_err(failed)?;
-    Ok(typed.trim() == name)
 }
 
 /// Waits until the operator has decided, and there is a leader.

@@ -35,6 +35,7 @@ mod rolls;
 mod rule_costs;
 mod scaling;
 mod settings;
+mod subtree;
 mod tls;
 mod traces;
 mod volumes;
@@ -129,6 +130,7 @@ const CHECKS: &[Check] = &[
         "ensembles come back from their backups",
         backups::ensembles_come_back,
     ),
+    ("a subtree is restored under writes", subtree::comes_back),
     (
         "wrong credentials of backups are named",
         backups::wrong_credentials_are_named,

@@ -105,3 +105,21 @@ pub fn check_equal(left: &Tree, right: &Tree) -> Result<()> {
     }
     Ok(())
 }
+
+/// Checks that the subtree at `root` is as it was, but for zxids and times.
+///
+/// # Errors
+/// The first difference.
+pub fn check_restored(before: &Tree, after: &Tree, root: &str) -> Result<()> {
+    let below = format!("{root}/");
+    let [before, after] = [before, after].map(|tree| {
+        let mut tree = tree.clone();
+        tree.retain(|path, _| path == root || path.starts_with(&below));
+        for (_, stat) in tree.values_mut() {
+            (stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime) = Default::default();
+        }
+        tree
+    });
+    anyhow::ensure!(!before.is_empty(), "{root} did not exist");
+    check_equal(&before, &after)
+}

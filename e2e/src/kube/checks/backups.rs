@@ -19,7 +19,7 @@ use crate::peers::tree::{self, Tree};
 use crate::peers::wait_for;
 
 /// Until the first snapshot of a small tree is uploaded.
-const UPLOADED_LIMIT: Duration = Duration::from_secs(90);
+pub(super) const UPLOADED_LIMIT: Duration = Duration::from_secs(90);
 
 /// Until wrong credentials are in a condition, from when the container runs that has them.
 const SAID_LIMIT: Duration = Duration::from_secs(15);
@@ -179,7 +179,7 @@ fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
 }
 
 /// The ensemble of the checks under another name.
-fn with_name(zke: &Zke<'_>, voters: i32) -> Result<Value> {
+pub(super) fn with_name(zke: &Zke<'_>, voters: i32) -> Result<Value> {
     let mut ensemble = manifest();
     set(&mut ensemble, "/metadata/name", json!(zke.name))?;
     set(&mut ensemble, "/spec/voters/replicas", json!(voters))?;
@@ -232,7 +232,7 @@ fn read(zke: &Zke<'_>) -> Result<Tree> {
 }
 
 /// Deletes an ensemble with all its volumes, and waits until they are gone.
-fn delete(zke: &Zke<'_>) -> Result<()> {
+pub(super) fn delete(zke: &Zke<'_>) -> Result<()> {
     let (kubectl, namespace) = (zke.kubectl, zke.namespace);
     kubectl.run(&["delete", "zke", zke.name, "--namespace", namespace])?;
     let selector = format!("quorate.dev/ensemble={}", zke.name);

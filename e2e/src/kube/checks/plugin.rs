@@ -32,7 +32,7 @@ pub(super) fn plugin(bench: &Bench<'_>, words: &[&str]) -> Result<String> {
 }
 
 /// What it says where it has to fail.
-fn refused(bench: &Bench<'_>, words: &[&str], says: &str) -> Result<()> {
+pub(super) fn refused(bench: &Bench<'_>, words: &[&str], says: &str) -> Result<()> {
     match plugin(bench, words) {
         Ok(printed) => bail!("{words:?} was done: {printed}"),
         Err(error) => {

@@ -15,6 +15,7 @@ mod mixed;
 mod observers;
 mod peer_tls;
 mod reconfig;
+mod restores;
 mod sessions;
 mod stores;
 mod tls;

@@ -1,0 +1,140 @@
+//! A large subtree is deleted by mistake, and comes back from the backup while clients write beside it.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use zk_wire::Acl;
+use zk_wire::client::request::NO_TTL;
+use zk_wire::client::{CreateOp, CreateRequest, MultiOp, MultiResult};
+
+use super::backups::{UPLOADED_LIMIT, delete, on_volume, with_name, with_volume};
+use super::plugin::{plugin, refused};
+use super::refusals::set;
+use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use crate::kube::load::Load;
+use crate::kube::reach;
+use crate::kube::zke::Zke;
+use crate::peers::client::flags;
+use crate::peers::{tree, wait_for};
+
+const NODES: usize = 100_000;
+
+/// Operations in one multi.
+const AT_ONCE: usize = 1000;
+
+/// `flags` of nodes with a number.
+const SEQUENTIAL: i32 = 2;
+
+/// Longest time in which the other clients may get no write through.
+const GAP_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) fn comes_back(bench: &Bench<'_>) -> Result<String> {
+    with_volume(bench, || {
+        let zke = Zke {
+            name: "shop",
+            ..bench.zke.clone()
+        };
+        let mut manifest = with_name(&zke, 3)?;
+        set(&mut manifest, "/spec/backup", on_volume("shop"))?;
+        zke.kubectl.apply(zke.namespace, &manifest)?;
+        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        wait_for("a backup", UPLOADED_LIMIT, || {
+            plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
+        })?;
+        let service = reach::service(zke.kubectl, zke.namespace, "shop-client", CLIENT_PORT)?;
+        let said = lose_and_restore(bench, service);
+        delete(&zke)?;
+        said
+    })
+}
+
+fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
+    let at = fill(service)?;
+    let before = tree::read(service)?;
+    for_all(service, |path| MultiOp::Delete { path, version: -1 })?;
+    let mut client = reach::client(service)?;
+    for path in ["/orders/queue", "/orders/lock", "/orders"] {
+        client.delete(path)?;
+    }
+    client.close()?;
+
+    let load = Load::start(service, "/beside", 3)?;
+    let restore = ["restore", "shop", "/orders", "--at", &at];
+    refused(
+        bench,
+        &["restore", "shop", "/typo", "--at", &at],
+        "/typo did not exist",
+    )?;
+    let counts = format!("{} added, 0 changed, 0 removed", NODES + 3);
+    let preview = plugin(bench, &[&restore[..], &["--dry-run"]].concat())?;
+    ensure!(preview.contains(&counts), "{preview}");
+    let began = Instant::now();
+    let done = plugin(bench, &[&restore[..], &["--yes"]].concat())?;
+    let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
+    let written = load.finish()?;
+    ensure!(done.contains(&counts), "{done}");
+    ensure!(gap < GAP_LIMIT, "no write for {gap:?}");
+
+    let after = tree::read(service)?;
+    tree::check_restored(&before, &after, "/orders")?;
+    let lost = written.keys().find(|path| !after.contains_key(*path));
+    ensure!(lost.is_none(), "{lost:?} is lost");
+    let mut client = reach::client(service)?;
+    for (path, flags, number) in [
+        ("/orders/queue/n-", SEQUENTIAL, NODES),
+        ("/orders/lock/n-", flags::EPHEMERAL_SEQUENTIAL, 1),
+        ("/orders/lock/n-", flags::EPHEMERAL_SEQUENTIAL, 2),
+    ] {
+        let created = client.create(path, b"", flags)?;
+        ensure!(created == format!("{path}{number:010}"), "{created}");
+    }
+    client.close()?;
+    Ok(format!(
+        "{NODES} nodes in {:.1} s; {} writes beside them, at most {} ms apart",
+        took.as_secs_f32(),
+        written.len(),
+        gap.as_millis()
+    ))
+}
+
+/// Creates a queue, and a lock that was held once. Gives the time of the last write.
+fn fill(service: SocketAddr) -> Result<String> {
+    let mut client = reach::client(service)?;
+    for path in ["/orders", "/orders/queue", "/orders/lock"] {
+        client.create(path, b"", flags::PERSISTENT)?;
+    }
+    client.create("/orders/lock/n-", b"", flags::EPHEMERAL_SEQUENTIAL)?;
+    client.close()?;
+    for_all(service, |path| {
+        let create = CreateRequest {
+            data: Some(path.clone().into()),
+            path,
+            acl: Some(vec![Acl::world(31)]),
+            flags: flags::PERSISTENT,
+            ttl_ms: NO_TTL,
+        };
+        MultiOp::Create {
+            create,
+            op: CreateOp::Create,
+        }
+    })?;
+    let mut client = reach::client(service)?;
+    let last = client.set("/orders", b"complete")?;
+    client.close()?;
+    Ok(jiff::Timestamp::from_millisecond(last.mtime)?.to_string())
+}
+
+/// Does an operation for each node of the queue.
+fn for_all(service: SocketAddr, op: impl Fn(String) -> MultiOp) -> Result<()> {
+    let mut client = reach::client(service)?;
+    for first in (0..NODES).step_by(AT_ONCE) {
+        let paths = (first..first + AT_ONCE).map(|n| format!("/orders/queue/n-{n:010}"));
+        let results = client.multi(paths.map(&op).collect())?;
+        let failed = results
+            .iter()
+            .any(|result| matches!(result, MultiResult::Error(_)));
+        ensure!(!failed, "the nodes from {first} on: {results:?}");
+    }
+    Ok(client.close()?)
+}

@@ -1,0 +1,65 @@
+//! Commands in containers, through the API server.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, AttachParams};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use crate::cluster::Cluster;
+use crate::failure::{Asked, Failure};
+use crate::text::clean;
+
+/// Longest output that is taken, bytes.
+const OUTPUT_LEN_MAX: u64 = 1 << 20;
+
+/// Runs a command without a shell; returns its output.
+///
+/// # Errors
+/// When the API server refuses, the connection breaks, or the command fails: with its own words.
+pub(crate) async fn run(
+    cluster: &Cluster,
+    pod: &str,
+    container: &str,
+    command: &[String],
+) -> Result<String, Failure> {
+    let namespace = &cluster.namespace;
+    // Which of the verbs the API server asks for depends on its version.
+    let asked = Asked {
+        verb: "get and create",
+        resource: "pods/exec",
+        namespace,
+    };
+    let api: Api<Pod> = Api::namespaced(cluster.client.clone(), namespace);
+    let params = AttachParams::default().container(container);
+    let mut process = api
+        .exec(pod, command, &params)
+        .await
+        .map_err(|error| asked.failed(&error))?;
+    let (output, errors) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
+    let status = match process.take_status() {
+        Some(status) => status.await,
+        None => None,
+    };
+    let Some(status) = status else {
+        return Err(Failure::Command(format!(
+            "the connection to {pod} broke, and the command may still be running; run it again"
+        )));
+    };
+    if status.status.as_deref() == Some("Success") {
+        return Ok(output);
+    }
+    let why = if errors.trim().is_empty() {
+        status.message.unwrap_or_default()
+    } else {
+        errors
+    };
+    Err(Failure::Command(format!("{pod}: {}", clean(why.trim()))))
+}
+
+async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<String, Failure> {
+    let mut raw = Vec::new();
+    if let Some(stream) = stream {
+        let read = stream.take(OUTPUT_LEN_MAX).read_to_end(&mut raw).await;
+        read.map_err(|error| Failure::System("cannot read the output of the command", error))?;
+    }
+    Ok(String::from_utf8_lossy(&raw).into_owned())
+}
