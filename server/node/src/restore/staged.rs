@@ -26,7 +26,7 @@ pub(crate) struct StagedRequest {
     pub(crate) preview: bool,
 }
 
-/// The directory, locked. Its files go with this.
+/// The directory, locked. It is removed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Staged {
     dir: PathBuf,
@@ -85,10 +85,9 @@ impl Staged {
 
 impl Drop for Staged {
     fn drop(&mut self) {
-        for file in [REQUEST, SNAPSHOT].map(|name| self.dir.join(name)) {
-            if let Err(e) = remove(&file) {
-                tracing::warn!("cannot remove {}: {e}", file.display());
-            }
+        // The directory, too: one that another user has made would be in the way of the next restore.
+        if let Err(e) = fs::remove_dir_all(&self.dir) {
+            tracing::warn!("cannot remove {}: {e}", self.dir.display());
         }
     }
 }
@@ -140,8 +139,7 @@ mod tests {
         assert!(take(left.path()).is_err());
         assert_eq!(take(dir.path()).unwrap().0.path, "/a");
         assert!(take(dir.path()).is_err());
-        let file = staged.snapshot();
         drop(staged);
-        assert!(!file.exists());
+        assert!(!dir.path().join(DIRECTORY).exists());
     }
 }
