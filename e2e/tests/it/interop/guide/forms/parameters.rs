@@ -216,7 +216,6 @@ pub(super) const FORMS: &[Form] = &[
     },
     Form {
         answers: &[(Page("admin.serverPort", "/orders/ruok"), " 200 ")],
-        warnings: FOR_JAVA,
         ..form(
             "zookeeperAdmin, AdminServer configuration",
             Serves,
