@@ -74,6 +74,15 @@ pub fn pass_on(leader: SocketAddr, id: u8, successor: SocketAddr, limit: Duratio
     })
 }
 
+/// Sends a request of a migration, with this query, and returns the whole answer.
+///
+/// # Errors
+/// When the server does not listen.
+pub fn migrate(address: SocketAddr, query: &str) -> Result<String> {
+    let request = plain_http::post(&format!("/v1/migration?{query}"), "application/json", "");
+    plain_http::answer(address, &request, LIMIT * 2, ANSWER_LEN_MAX)
+}
+
 /// What of the page's data the tests look at.
 #[derive(Debug, Deserialize)]
 struct Overview {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use zk_wire::client::EventKind;
 use zk_wire::election::ServerState;
+use zk_wire::membership::Membership;
 use zk_wire::{Epoch, Round, SessionId, Sid, Zxid};
 
 use crate::audit::Audited;
@@ -207,6 +208,9 @@ pub struct Status {
     pub digest_mismatches: u64,
     /// The configs that it knows; `None` when there is no ensemble.
     pub configs: Option<Configs>,
+    /// The config that its leader sent when it synchronized this server. With static members it may differ from
+    /// this server's own.
+    pub leader_config: Option<Membership>,
     /// The election, while it looks for a leader.
     pub election: Option<ElectionStatus>,
 }

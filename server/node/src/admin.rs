@@ -11,6 +11,7 @@ mod listener;
 mod log_level;
 #[cfg(test)]
 mod matrix;
+mod migration;
 mod page;
 mod reconfig;
 mod restore;
@@ -32,6 +33,7 @@ use zk_wire::membership::Membership;
 
 use crate::client_port::ClientPort;
 use crate::metrics;
+use crate::migration::MigrationPage;
 use crate::monitor::Monitor;
 use crate::reload::InForce;
 
@@ -72,6 +74,9 @@ pub struct StatusPage {
     pub restored: Option<String>,
     /// Whether it is in no config that is in force: it follows without a vote.
     pub joining: bool,
+    /// The migration that it takes part in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigrationPage>,
     /// Id of the leader.
     pub leader: Option<i64>,
     /// currentEpoch.
@@ -358,6 +363,7 @@ fn status_page(monitor: &Monitor) -> StatusPage {
         history: s.history.name().into(),
         restored: monitor.restored().map(|zxid| zxid.to_string()),
         joining: s.joining,
+        migration: crate::migration::page(monitor, s),
         leader: s.leader.filter(|_| !s.standalone).map(|sid| sid.0),
         epoch: s.epoch.0,
         zxid_logged: s.zxid_logged.to_string(),

@@ -19,6 +19,7 @@ mod limits;
 mod listeners;
 mod members;
 mod members_file;
+mod migration;
 mod monitoring;
 mod multi_address;
 mod paths;
@@ -48,6 +49,7 @@ pub use limits::{
 };
 pub use listeners::client_bind;
 pub use members_file::settle_members;
+pub use migration::Migration;
 pub use monitoring::{AdminSettings, MetricsProvider, PageLogin};
 pub use multi_address::MultiAddress;
 pub use runtime::{RuntimeSettings, changed_keys, is_runtime, revision_of};

@@ -200,7 +200,10 @@ impl ElectionPort {
 
     /// Begins to dial unless a dial is under way or there is a connection.
     fn dial(self: &Arc<Self>, slot: &Arc<Slot>) {
-        if slot.begin_dial() {
+        // A stranger is only answered, and one with a larger id connects again when it asks again. By then another
+        // server may be at its address, whose connection each attempt would end.
+        let comes_by_itself = slot.sid > self.sid && self.known().strangers.contains_key(&slot.sid);
+        if !comes_by_itself && slot.begin_dial() {
             self.runtime.spawn(dial::run(self.clone(), slot.clone()));
         }
     }

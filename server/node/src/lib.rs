@@ -33,6 +33,7 @@ pub mod members;
 pub mod memory;
 mod messages;
 pub mod metrics;
+pub mod migration;
 pub mod monitor;
 pub mod nonce;
 pub mod outbox;

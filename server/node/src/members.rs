@@ -7,7 +7,7 @@ use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 use crate::config::{self, BindAddress, Mode, Settings, bind};
 use crate::election_port::Addresses;
 
-/// The configs at the start; `None` without an ensemble.
+/// Where the members are at the start; `None` without an ensemble.
 #[must_use]
 pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
     let Mode::Ensemble { sid, membership } = &settings.mode else {
@@ -17,7 +17,16 @@ pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
         committed: membership.clone(),
         proposed: settings.proposed.clone(),
     };
-    Some((*sid, configs))
+    Some((*sid, with_addresses(settings, configs)))
+}
+
+/// The same configs with the addresses at which their servers are found.
+#[must_use]
+pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
+    match &settings.migration {
+        Some(migration) => migration.addresses(configs),
+        None => configs,
+    }
 }
 
 /// Everybody's place on the election port: of the members in force, and of those to come. `joining` is

@@ -21,6 +21,7 @@ use crate::disk::Reading;
 use crate::history::History;
 use crate::memory::Shares;
 use crate::metrics::{Limit, Metrics};
+use crate::migration;
 use crate::nonce;
 use crate::outbox::Unread;
 use crate::peer_config::peer_config;
@@ -34,6 +35,9 @@ const TRACE_MASK: i64 = 306;
 
 /// How long a status request waits for the core.
 const REFRESH_LIMIT: Duration = Duration::from_millis(200);
+
+/// Between the answer to a request and the restart that it asks for.
+const ANSWER_PAUSE: Duration = Duration::from_millis(100);
 
 /// The core's picture of itself and when it was taken.
 #[derive(Debug)]
@@ -94,6 +98,8 @@ pub struct Monitor {
     restored: Mutex<Option<Zxid>>,
     /// Asks the process to start again with what is on disk.
     pub restart: Notify,
+    /// What was asked of this process in a migration.
+    pub migration: migration::Requests,
     /// What clients have not read.
     pub unread: Arc<Unread>,
     /// Long requests that come in or are under way.
@@ -150,6 +156,7 @@ impl Monitor {
             formed: watch::Sender::new(None),
             restored: Mutex::default(),
             restart: Notify::new(),
+            migration: migration::Requests::default(),
             unread: Unread::new(shares.replies_bytes),
             long_requests: LongRequests::new(shares.requests_bytes),
             may_leave: watch::Sender::new(false),
@@ -167,6 +174,15 @@ impl Monitor {
         self.note_snapshot(status.zxid_applied);
         self.publish(Published::first(status, self.clock));
         self.reading.end();
+    }
+
+    /// Restarts the process after whoever asked for it has heard the answer; if not, the status tells.
+    pub fn restart_soon(self: &Arc<Self>) {
+        let monitor = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(ANSWER_PAUSE).await;
+            monitor.restart.notify_one();
+        });
     }
 
     /// The settings that may change while the server runs, as they are now. Not to be kept.

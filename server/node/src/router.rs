@@ -226,11 +226,7 @@ impl Router {
                     peers.election.notify(to, &notification);
                 }
             }
-            Output::Configs(configs) => {
-                if let Some(peers) = &mut self.peers {
-                    peers.reconfigure(*configs);
-                }
-            }
+            Output::Configs(configs) => self.reconfigure(*configs),
             Output::QuorumPort { open } => {
                 if let Some(peers) = &mut self.peers {
                     peers.leader.set_open(open);
@@ -281,6 +277,18 @@ impl Router {
             }
             Output::Discard(old) => discard(old),
             Output::Event(event) => self.event(&event),
+        }
+    }
+
+    fn reconfigure(&mut self, configs: Configs) {
+        let settings = &self.monitor.settings;
+        // It lost its disk around the end of a migration. It is a member, which it learns at its next start.
+        let migration = settings.migration.as_ref();
+        if migration.is_some_and(|m| !m.votes && m.is_over(&configs.committed)) {
+            self.monitor.restart.notify_one();
+        }
+        if let Some(peers) = &mut self.peers {
+            peers.reconfigure(members::with_addresses(settings, configs));
         }
     }
 

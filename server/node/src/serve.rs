@@ -236,8 +236,8 @@ fn read_data(
 ) -> Result<(Peer, Storage<StdFs>), ServeError> {
     let (clock, settings) = (monitor.clock, &monitor.settings);
     let opened = disk::read(storage, settings, clock, &monitor.reading)?;
-    if let Mode::Ensemble { sid, .. } = &settings.mode {
-        config::settle_my_id(&settings.data_dir, *sid)?;
+    if let Some(sid) = settings.own_id() {
+        config::settle_my_id(&settings.data_dir, sid)?;
         config::settle_members(settings)?;
     }
     let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());

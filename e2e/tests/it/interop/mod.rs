@@ -11,6 +11,7 @@ mod inspect;
 mod kerberos;
 mod leader_changes;
 mod metrics;
+mod migration;
 mod mixed;
 mod observers;
 mod peer_tls;

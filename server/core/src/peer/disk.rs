@@ -62,6 +62,14 @@ impl Disk {
         due
     }
 
+    pub(crate) fn issued(&self) -> DiskSeq {
+        DiskSeq(self.issued)
+    }
+
+    pub(crate) fn durable(&self) -> DiskSeq {
+        DiskSeq(self.done)
+    }
+
     /// Whether everything that was given out is durable.
     pub(crate) fn is_idle(&self) -> bool {
         self.done == self.issued

@@ -659,6 +659,10 @@ impl Peer {
             },
             digest_mismatches: local.worth.mismatches,
             configs: local.configs(),
+            leader_config: match &self.role {
+                Role::Learner(learner) => learner.leader_config.clone(),
+                Role::Draining | Role::Looking(_) | Role::Leading(_) => None,
+            },
             election: match &self.role {
                 Role::Looking(looking) => {
                     Some(looking.status(&local.ensemble, &local.ballot.heard, local.started))
@@ -666,6 +670,18 @@ impl Peer {
                 Role::Draining | Role::Leading(_) | Role::Learner(_) => None,
             },
         }
+    }
+
+    /// The last disk operation that was given out.
+    #[must_use]
+    pub fn disk_issued(&self) -> DiskSeq {
+        self.local.disk.issued()
+    }
+
+    /// The last disk operation that is durable.
+    #[must_use]
+    pub fn disk_durable(&self) -> DiskSeq {
+        self.local.disk.durable()
     }
 
     pub(crate) fn local_session_deadlines(

@@ -7,6 +7,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
+use crate::monitor::Monitor;
+
 /// Why something was not done.
 #[derive(Debug, Serialize)]
 struct Failure {
@@ -17,6 +19,13 @@ struct Failure {
 pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response {
     let error = error.into();
     (status, Json(Failure { error })).into_response()
+}
+
+/// The answer to a request that is meant for another instance of this server; `None` if it is not.
+pub(super) fn restarted(monitor: &Monitor, life: Option<&str>) -> Option<Response> {
+    let why = "this server has restarted since its status was read; read the status again";
+    let is_other = life.is_some_and(|life| life != monitor.life);
+    is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 
 /// A request that is not let in.

@@ -13,14 +13,11 @@ use tokio::time::timeout;
 use zk_core::{Input, Peer};
 use zk_storage::restored;
 
-use super::failure::failure;
+use super::failure::{failure, restarted};
 use crate::monitor::Monitor;
 
 /// How long the word may take to the disk.
 const DURABLE_MAX: Duration = Duration::from_secs(10);
-
-/// Between the answer and the restart.
-const ANSWER_PAUSE: Duration = Duration::from_millis(100);
 
 /// What is asked.
 #[derive(Debug, Deserialize)]
@@ -54,9 +51,8 @@ pub(super) async fn post(
         return failure(StatusCode::CONFLICT, why);
     }
     // The directory that was seen empty may be gone with the process that had it.
-    if life.is_some_and(|life| life != monitor.life) {
-        let why = "this server has restarted since its status was read; read the status again";
-        return failure(StatusCode::CONFLICT, why);
+    if let Some(refusal) = restarted(&monitor, life.as_deref()) {
+        return refusal;
     }
     match (wants_restored, monitor.restored()) {
         (true, Some(_)) => return take_restored(&monitor).await,
@@ -122,12 +118,7 @@ async fn take_restored(monitor: &Arc<Monitor>) -> Response {
         Ok(Ok(())) => {}
     }
     monitor.set_restored(None);
-    let asked = monitor.clone();
-    tokio::spawn(async move {
-        // Whoever asked hears of it first; if not, the status tells.
-        tokio::time::sleep(ANSWER_PAUSE).await;
-        asked.restart.notify_one();
-    });
+    monitor.restart_soon();
     (StatusCode::OK, Json(Done { formed: true })).into_response()
 }
 

@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use super::access::Who;
 use super::sites::Called;
 use super::way::Way;
-use super::{form, log_level, page, reconfig, restore, transfer};
+use super::{form, log_level, migration, page, reconfig, restore, transfer};
 
 /// What stands for a command that there is not.
 const UNKNOWN: &str = "/{command}";
@@ -66,6 +66,13 @@ pub static WAYS: &[Way] = &[
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
         |s| post(form::post).with_state(s.monitor()),
+    ),
+    Way::post(
+        "/v1/migration",
+        Who::HERE_OR_SUPER,
+        "moveVote",
+        "moves a vote between an old server and this one, in a migration",
+        |s| post(migration::post).with_state(s.clients.clone()),
     ),
     Way::post(
         "/v1/reconfig",

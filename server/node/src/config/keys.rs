@@ -84,12 +84,13 @@ pub(super) fn meant_by(name: &str) -> Option<String> {
 
 /// What begins the names of keys without which a server would stand alone beside its ensemble, or without a
 /// protection that was asked for.
-const NEVER_PASSED_OVER: [&str; 9] = [
+const NEVER_PASSED_OVER: [&str; 10] = [
     "server.",
     "group.",
     "weight.",
     "dynamicConfigFile",
     "quorate.members.",
+    "quorate.migration.",
     "sslQuorum",
     "quorum.auth.",
     "sessionRequireClientSASLAuth",

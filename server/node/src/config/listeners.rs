@@ -41,7 +41,7 @@ pub(super) fn narrows(kept_to: &str, line: &HostPort) -> bool {
 }
 
 /// The client address in the own server line.
-fn of_own_line(r: &Reader, mode: &Mode, joining: Option<&ServerSpec>) -> Option<HostPort> {
+fn of_own_line(r: &Reader, mode: &Mode, own_line: Option<&ServerSpec>) -> Option<HostPort> {
     match mode {
         Mode::Standalone => {
             // The image for Docker writes the client port of a single server into its server line.
@@ -50,22 +50,22 @@ fn of_own_line(r: &Reader, mode: &Mode, joining: Option<&ServerSpec>) -> Option<
             ServerSpec::parse(&line.value).ok()?.client
         }
         Mode::Ensemble { sid, membership } => {
-            let own = membership.servers.get(sid).or(joining);
+            let own = own_line.or_else(|| membership.servers.get(sid));
             own.and_then(|spec| spec.client.clone())
         }
     }
 }
 
-/// Where clients connect: the own server line decides, then `clientPort`.
+/// Where clients connect: the own server line decides, then `clientPort`. `own_line` counts before the members.
 pub(super) fn client_address(
     r: &Reader,
     mode: &Mode,
-    joining: Option<&ServerSpec>,
+    own_line: Option<&ServerSpec>,
 ) -> Result<Option<BindAddress>, ConfigError> {
     const KEY: &str = "clientPortAddress";
     let port = r.port("clientPort")?;
     let kept_to = address(r, KEY);
-    let Some(own) = of_own_line(r, mode, joining) else {
+    let Some(own) = of_own_line(r, mode, own_line) else {
         if kept_to.is_some() && port.is_none() {
             return Err(r.bad(KEY, "clientPort is missing; add clientPort=2181"));
         }

@@ -13,7 +13,7 @@ use super::identity::{PodIdentity, my_id};
 use super::keys::{self, Verdict};
 use super::reader::Reader;
 use super::settings::{MembersFrom, Mode};
-use super::{joining, members_file};
+use super::{joining, members_file, migration};
 
 /// The members that count, and where they are.
 pub(super) fn found_in(
@@ -21,7 +21,10 @@ pub(super) fn found_in(
     dynamic: Option<&Reader>,
 ) -> Result<(Membership, MembersFrom), ConfigError> {
     let file = members_file::path(r)?;
-    let listed = members(r, dynamic)?;
+    let listed = match migration::old_members(r)? {
+        Some(old) => old,
+        None => members(r, dynamic)?,
+    };
     match (file, dynamic) {
         (Some(file), _) => members_file::choose(r, file, listed),
         (None, Some(dynamic)) => Ok((listed, MembersFrom::Dynamic(dynamic.path().to_owned()))),

@@ -41,7 +41,13 @@ const REVISION: &str = "quorate.settings.revision";
 const REVISION_LEN_MAX: usize = 64;
 
 /// What keys begin with that say who the members are: those change by reconfigurations.
-const OF_MEMBERS: [&str; 4] = ["server.", "group.", "weight.", "quorate.members.version"];
+const OF_MEMBERS: [&str; 5] = [
+    "server.",
+    "group.",
+    "weight.",
+    "quorate.members.version",
+    "quorate.migration.",
+];
 
 /// The settings that may change while the server runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,6 +18,7 @@ use super::limits::Limits;
 use super::listeners::client_address;
 use super::members::{found_in, mode, of_dynamic};
 use super::members_file;
+use super::migration::Migration;
 use super::monitoring::{self, AdminSettings, MetricsProvider};
 use super::multi_address::MultiAddress;
 use super::reader::{Instead, Reader};
@@ -179,6 +180,8 @@ pub struct Settings {
     pub members_found: Membership,
     /// The own line of a server that is in no list and joins; nobody else knows it.
     pub joining: Option<ServerSpec>,
+    /// The migration from another ensemble that this server takes part in.
+    pub migration: Option<Migration>,
     /// What a Java server would have as system properties, secrets hidden.
     pub properties: BTreeMap<String, String>,
     /// The text of the file, for `initial_configuration`.
@@ -253,11 +256,16 @@ impl Settings {
         let (members, members_from) = found_in(r, dynamic)?;
         let members_found = members.clone();
         let multi_address = MultiAddress::read(r)?.check(r, &members)?;
-        let (mode, joining) = mode(r, (members, &members_from), &data_dir, pod, &mut warnings)?;
+        let migration = Migration::read(r, &members, &data_dir, pod)?;
+        let (mode, joining) = match &migration {
+            Some(migration) => migration.mode(members),
+            None => mode(r, (members, &members_from), &data_dir, pod, &mut warnings)?,
+        };
         role::check(r, &mode, joining.as_ref())?;
         let (init_limit, sync_limit) =
             (limit(r, &mode, "initLimit")?, limit(r, &mode, "syncLimit")?);
-        let client = client_address(r, &mode, joining.as_ref())?;
+        let own_line = migration.as_ref().map(|m| &m.own).or(joining.as_ref());
+        let client = client_address(r, &mode, own_line)?;
         let tls = tls::read(r)?;
         let has_secure_port = tls.as_ref().is_some_and(|t| t.secure_client.is_some());
         let peer_auth = auth::read_peers(r)?;
@@ -266,7 +274,8 @@ impl Settings {
             (sessions.kinds.read_only_mode, auth.credentials.clone());
         Ok(Self {
             path: r.path().to_owned(),
-            reconfig: reconfig(r, &mode, &members_from, multi_address)?,
+            reconfig: reconfig(r, &mode, &members_from, multi_address, migration.is_some())?,
+            migration,
             members_from,
             members_found,
             joining,
@@ -348,13 +357,14 @@ fn reconfig(
     mode: &Mode,
     members_from: &MembersFrom,
     multi_address: MultiAddress,
+    migrates: bool,
 ) -> Result<ReconfigSettings, ConfigError> {
     let members = matches!(mode, Mode::Ensemble { .. });
-    // Where nothing is said, the first config keeps version 0, so that Apache servers without
+    // Where nothing is said, and in a migration, the first config keeps version 0, so that Apache servers without
     // reconfigEnabled can be members and lead.
     Ok(ReconfigSettings {
         enabled: r.flag("reconfigEnabled", members)?,
-        first_version: r.flag("reconfigEnabled", false)?,
+        first_version: r.flag("reconfigEnabled", false)? && !migrates,
         standalone_enabled: r.flag("standaloneEnabled", members_from.file().is_none())?,
         several_addresses: multi_address.enabled,
     })
@@ -419,6 +429,16 @@ fn handshake_timeout(r: &Reader, tick_ms: u64, sync_limit: u64) -> Result<Durati
 }
 
 impl Settings {
+    /// The id that the data directory belongs to; `None` without an ensemble.
+    #[must_use]
+    pub fn own_id(&self) -> Option<Sid> {
+        match (&self.migration, &self.mode) {
+            (Some(migration), _) => Some(migration.id),
+            (None, Mode::Ensemble { sid, .. }) => Some(*sid),
+            (None, Mode::Standalone) => None,
+        }
+    }
+
     /// `clientPortListenBacklog` as it was given; -1 when it was not.
     #[must_use]
     pub fn client_backlog_text(&self) -> String {

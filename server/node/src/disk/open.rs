@@ -96,10 +96,7 @@ pub fn lock(settings: &Settings) -> Result<Storage<StdFs>, OpenError> {
         prealloc_bytes: settings.preallocate_bytes,
         snap_retain: settings.retain.unwrap_or(usize::MAX),
         ensemble_id: settings.ensemble_id.clone(),
-        server_id: match &settings.mode {
-            Mode::Standalone => None,
-            Mode::Ensemble { sid, .. } => Some(*sid),
-        },
+        server_id: settings.own_id(),
         autocreate: settings.create_data_dir,
         db_autocreate: settings.create_database,
         trust_log_alone: settings.trust_log_alone,

@@ -287,3 +287,24 @@ async fn strangers_and_garbage_cost_their_own_connection_only() {
     peer.write_all(&frames).await.unwrap();
     assert_eq!(next(servers.get_mut(&2).unwrap()).await, (Sid(3), 4));
 }
+
+#[tokio::test]
+async fn a_stranger_with_a_larger_id_is_not_dialed() {
+    let mut servers = servers(3, &[2]).await;
+    let mut stranger = hello(&servers[&2].address, 101).await;
+    stranger.write_all(&frame(&vote(3))).await.unwrap();
+    assert_eq!(next(servers.get_mut(&2).unwrap()).await, (Sid(101), 3));
+    let port = &servers[&2].port;
+    let slot = port.slot(Sid(101)).unwrap();
+    drop(stranger);
+    let gone = async {
+        while slot.is_connected() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), gone)
+        .await
+        .unwrap();
+    port.notify(Sid(101), &vote(5));
+    assert!(slot.begin_dial(), "a dial is under way");
+}

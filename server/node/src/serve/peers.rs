@@ -114,6 +114,10 @@ pub(super) fn ports(
 
 /// Keeps the election port where the members say that it is.
 pub(super) fn open_election_port(settings: &Settings, ports: &PeerPorts) {
+    // Whoever connects to this address takes it for the voter.
+    if settings.migration.as_ref().is_some_and(|m| !m.votes) {
+        return;
+    }
     let (election, mut at) = (ports.election.clone(), ports.election_bind.subscribe());
     let attempts = settings.election_bind_attempts;
     tokio::spawn(async move {

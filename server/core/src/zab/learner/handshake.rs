@@ -249,6 +249,7 @@ impl Learner {
         }
         if let Some(text) = config {
             incoming.config = local.see_config_text(&text, out);
+            self.leader_config.clone_from(&incoming.config);
         }
         if bugs.zk4685_proposals_acked_first() {
             let staged: Vec<Entry> = incoming.staged.drain(..).collect();

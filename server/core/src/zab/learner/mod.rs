@@ -85,6 +85,8 @@ enum Syncing {
 pub(crate) struct Learner {
     link: LinkId,
     pub(crate) leader: Sid,
+    /// The config that came with NEWLEADER.
+    pub(crate) leader_config: Option<Membership>,
     observer: bool,
     stage: Stage,
     /// When the leader's silence becomes too long.
@@ -133,6 +135,7 @@ impl Learner {
             link,
             leader,
             observer: local.ensemble.is_observer(),
+            leader_config: None,
             stage: Stage::Connecting,
             silent_at: now.mono.plus(patience_ms),
             pulse: Pulse::new(&local.awake),

@@ -174,6 +174,8 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("quorate.ensembleId", Prefixed),
     ("quorate.members.file", Prefixed),
     ("quorate.members.version", Prefixed),
+    ("quorate.migration.from.N", Prefixed),
+    ("quorate.migration.to.N", Prefixed),
     ("quorate.settings.revision", Prefixed),
     ("quorate.operatorDigest", Prefixed),
     ("quorate.handOver", Prefixed),

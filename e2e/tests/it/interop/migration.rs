@@ -1,0 +1,126 @@
+//! New servers take the votes of Apache's, whose members are static, from other addresses.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quorate_e2e::faults::{kill_loop, load::Load};
+use quorate_e2e::peers::client::flags::EPHEMERAL;
+use quorate_e2e::peers::ensemble::START_LIMIT;
+use quorate_e2e::peers::{Client, Ensemble, Kind, Server, Settings, admin, wait_for};
+
+use super::LIMIT;
+use crate::shared;
+
+/// New servers for the first `count` of the old ones.
+fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
+    let mut new = Ensemble::configured(&vec![Kind::Quorate; count], &Settings::default())?;
+    let lines = |ensemble: &Ensemble, key: &str| -> Vec<String> {
+        let lines = ensemble.servers.iter().take(count).map(Server::whole_line);
+        lines.map(|line| line.replace("server.", key)).collect()
+    };
+    let (from, to) = ("quorate.migration.from.", "quorate.migration.to.");
+    let members = [lines(old, from), lines(&new, to)].concat();
+    for server in &new.servers {
+        let file = server.data_directory().join("members");
+        let settings = Settings {
+            extra: vec![format!("quorate.members.file={}", file.display())],
+            ..Settings::default()
+        };
+        server.configure(&settings, &members)?;
+    }
+    new.start_all()?;
+    Ok(new)
+}
+
+/// Asks until the answer has `part`: a server may be without a leader for a moment.
+fn ask(server: &Server, query: &str, part: &str) -> Result<()> {
+    wait_for(query, START_LIMIT, || {
+        let answer = admin::migrate(server.admin_address(), query).map_err(|e| e.to_string())?;
+        answer.contains(part).then_some(()).ok_or(answer)
+    })
+}
+
+fn wait_as(server: &Server, id: i64) -> Result<()> {
+    wait_for("a server with this id", START_LIMIT, || {
+        let status = admin::status(server.admin_address()).map_err(|e| e.to_string())?;
+        let serves = status.serving && status.server_id == id;
+        serves.then_some(()).ok_or(format!("{status:?}"))
+    })
+}
+
+fn move_vote(old: &mut Ensemble, new: &mut Ensemble, id: u8) -> Result<()> {
+    old.server(id)?.kill()?;
+    ask(
+        new.server(id)?,
+        "action=vote&generation=3",
+        "\"restarts\":true",
+    )?;
+    wait_as(new.server(id)?, id.into())
+}
+
+#[test]
+fn votes_move_to_new_servers_and_back_with_sessions() -> Result<()> {
+    let _shared = shared();
+    let mut old = Ensemble::start(Kind::Apache, 3, &Settings::default())?;
+    let mut new = new_servers(&old, 3)?;
+    new.wait_serving()?;
+    let all = [old.addresses(), new.addresses()].concat();
+    let load = Load::start_paced(&all, 2, Duration::from_millis(5))?;
+    let leader = old.leader()?;
+    let (first, second) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    wait_as(new.server(first)?, 100 + i64::from(first))?;
+
+    move_vote(&mut old, &mut new, first)?;
+    let server = new.server(first)?;
+    ask(server, "action=release", "withdraw its vote first")?;
+    ask(server, "action=withdraw&life=other", "has restarted")?;
+    ask(server, "action=withdraw", "\"restarts\":true")?;
+    wait_as(server, 100 + i64::from(first))?;
+    ask(server, "action=release&generation=2", "\"restarts\":false")?;
+    ask(
+        server,
+        "action=vote&generation=1",
+        "generation 2 came before",
+    )?;
+    old.start_all()?;
+    old.wait_serving()?;
+
+    let mut client = Client::connect(old.server(leader)?.client_address(), LIMIT)?;
+    client.create("/held", b"", EPHEMERAL)?;
+    for id in [first, second, leader] {
+        load.wait_progress(50, START_LIMIT)?;
+        move_vote(&mut old, &mut new, id)?;
+        let address = new.server(id)?.client_address();
+        client = Client::resume(address, LIMIT, client.session())?;
+    }
+    ensure!(client.get("/held", false)?.1.ephemeral_owner == client.session_id().0);
+    client.close()?;
+
+    // The votes are on the disks.
+    new.servers.iter_mut().try_for_each(Server::kill)?;
+    new.start_all()?;
+    new.wait_serving()?;
+    load.wait_progress(50, START_LIMIT)?;
+    kill_loop::check(&mut new, &load.stop()?)
+}
+
+#[test]
+fn a_server_that_knows_too_few_voters_takes_no_vote() -> Result<()> {
+    let _shared = shared();
+    let mut old = Ensemble::configured(&[Kind::Quorate; 4], &Settings::default())?;
+    // The new servers find only a leader that they know.
+    for id in 1..=3 {
+        old.server(id)?.start()?;
+    }
+    old.leader()?;
+    let mut new = new_servers(&old, 3)?;
+    let server = new.server(1)?;
+    wait_as(server, 101)?;
+    ask(
+        server,
+        "action=vote",
+        "has the voters 1, 2, 3, 4, not 1, 2, 3",
+    )?;
+    ensure!(!server.data_directory().join("quorate.vote").exists());
+    Ok(())
+}

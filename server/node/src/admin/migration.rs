@@ -1,0 +1,57 @@
+//! `POST /v1/migration`: moves the vote between this server and the old one whose place it takes.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde::{Deserialize, Serialize};
+
+use super::failure::{failure, restarted};
+use crate::client_port::ClientPort;
+use crate::migration::{self, Action, Refused};
+
+/// What is asked.
+#[derive(Debug, Deserialize)]
+pub(super) struct Asked {
+    action: Action,
+    life: Option<String>,
+    #[serde(default)]
+    generation: u32,
+}
+
+/// The answer when it is done.
+#[derive(Debug, Serialize)]
+struct Done {
+    restarts: bool,
+}
+
+/// Handles the request.
+pub(super) async fn post(
+    State(port): State<Arc<ClientPort>>,
+    Query(asked): Query<Asked>,
+) -> Response {
+    if let Some(refusal) = restarted(&port.monitor, asked.life.as_deref()) {
+        return refusal;
+    }
+    // A task of its own: a client that leaves must not end it between the write to disk and the restart.
+    let done = tokio::spawn(async move {
+        let generation = i64::from(asked.generation);
+        let restarts = migration::carry_out(&port, asked.action, generation).await?;
+        if restarts {
+            port.monitor.restart_soon();
+        }
+        Ok(Done { restarts })
+    });
+    match done.await {
+        Ok(Ok(done)) => Json(done).into_response(),
+        Ok(Err(e @ Refused::Barrier(_))) => failure(StatusCode::SERVICE_UNAVAILABLE, e.to_string()),
+        Ok(Err(e @ Refused::Disk(_))) => failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
+        Ok(Err(e)) => failure(StatusCode::CONFLICT, e.to_string()),
+        Err(_) => failure(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the server is shutting down",
+        ),
+    }
+}

@@ -1,0 +1,243 @@
+//! A server that is to take the vote of a server of another ensemble (`quorate.migration.from.N`, `.to.N`).
+//!
+//! The members are those of the old ensemble, whose servers need no change. The new server N first follows
+//! without a vote, under another id. Once the old server N is stopped, it votes as N from its own address: to the
+//! others, a member has moved. A reconfiguration to the new addresses ends the migration.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use zk_core::Configs;
+use zk_wire::Sid;
+use zk_wire::membership::{Membership, PeerAddress, Role, ServerSpec};
+
+use super::dynamic::replace;
+use super::error::ConfigError;
+use super::identity::{PodIdentity, my_id};
+use super::members_file::FILE_KEY;
+use super::reader::Reader;
+use super::settings::Mode;
+
+const FROM: &str = "quorate.migration.from.";
+const TO: &str = "quorate.migration.to.";
+
+/// Added to the id of a server while it has no vote. Of two servers the one with the larger id connects, so the old
+/// servers never have to reach it.
+const NON_VOTER_OFFSET: i64 = 100;
+
+/// The file in the data directory whose presence gives the vote. A server that loses its disk loses the vote with it.
+const VOTE_FILE: &str = "quorate.vote";
+
+/// A migration that was not finished when this server started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Migration {
+    /// The id of the old server whose place this one takes.
+    pub id: Sid,
+    /// Whether this process votes.
+    pub votes: bool,
+    /// Where this server is.
+    pub own: ServerSpec,
+    /// Where all new servers are.
+    servers: BTreeMap<Sid, ServerSpec>,
+    /// Where the old servers were said to be.
+    old: BTreeMap<Sid, ServerSpec>,
+    vote_file: PathBuf,
+}
+
+/// The lines of voters behind a prefix.
+fn lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigError> {
+    let mut servers = BTreeMap::new();
+    for (id, property) in r.with_prefix(prefix) {
+        let key = format!("{prefix}{id}");
+        let id = id.parse().ok();
+        let id = id.filter(|id| (0..NON_VOTER_OFFSET).contains(id));
+        let id = id.ok_or_else(|| {
+            let why = format!("write the id of an old voter, below {NON_VOTER_OFFSET}");
+            r.bad(&key, why)
+        })?;
+        let line = ServerSpec::parse(&property.value).map_err(|e| r.bad(&key, e.to_string()))?;
+        if line.role != Role::Participant || line.client.is_none() {
+            let why = "write the line of a voter with its client port, such as host:2888:3888;2181";
+            return Err(r.bad(&key, why));
+        }
+        servers.insert(Sid(id), line);
+    }
+    Ok(servers)
+}
+
+fn contradiction(r: &Reader, why: String) -> ConfigError {
+    let path = r.path().to_owned();
+    ConfigError::Contradiction { path, why }
+}
+
+/// The members of the old ensemble; `None` without a migration. They have keys of their own, so that a server that
+/// knows no migrations finds no members, and does not vote beside the old server with its id.
+pub(super) fn old_members(r: &Reader) -> Result<Option<Membership>, ConfigError> {
+    let (servers, new) = (lines(r, FROM)?, lines(r, TO)?);
+    let why = if !servers.keys().eq(new.keys()) {
+        format!("each {FROM}N needs a {TO}N with the same id; add the missing lines")
+    } else if servers.is_empty() {
+        return Ok(None);
+    } else if !r.with_prefix("server.").is_empty() {
+        format!("{FROM}N has the members; remove the server lines")
+    } else if r.text(FILE_KEY).is_none() {
+        format!("a migration needs {FILE_KEY}; add for example {FILE_KEY}=/data/members")
+    } else {
+        return Ok(Some(Membership {
+            servers,
+            ..Membership::default()
+        }));
+    };
+    Err(contradiction(r, why))
+}
+
+impl Migration {
+    /// The migration from these members; `None` if there is none, or it is over.
+    pub(super) fn read(
+        r: &Reader,
+        members: &Membership,
+        data_dir: &Path,
+        pod: Option<&PodIdentity>,
+    ) -> Result<Option<Self>, ConfigError> {
+        let servers = lines(r, TO)?;
+        if servers.is_empty() || has_moved(&servers, members) {
+            return Ok(None);
+        }
+        let id = my_id(data_dir, pod)?;
+        let Some(own) = servers.get(&id).cloned() else {
+            let why = format!("{TO}{id} is missing; add it with the address of this server");
+            return Err(contradiction(r, why));
+        };
+        let other_id = Sid(id.0 + NON_VOTER_OFFSET);
+        if members.servers.contains_key(&other_id) {
+            let why = format!(
+                "this server needs the id {other_id} until it votes, and a member has it; remove that member first"
+            );
+            return Err(r.bad(&format!("{TO}{id}"), why));
+        }
+        let vote_file = data_dir.join(VOTE_FILE);
+        let votes = vote_file.try_exists().map_err(|source| ConfigError::Io {
+            path: vote_file.clone(),
+            op: "read",
+            source,
+        })?;
+        Ok(Some(Self {
+            id,
+            votes,
+            own,
+            servers,
+            old: lines(r, FROM)?,
+            vote_file,
+        }))
+    }
+
+    /// The id by which the other servers know this process.
+    #[must_use]
+    pub fn sid(&self) -> Sid {
+        match self.votes {
+            true => self.id,
+            false => Sid(self.id.0 + NON_VOTER_OFFSET),
+        }
+    }
+
+    /// As whom it runs, with its own line where it is no member.
+    pub(super) fn mode(&self, membership: Membership) -> (Mode, Option<ServerSpec>) {
+        let sid = self.sid();
+        let joining = (!self.votes).then(|| self.own.clone());
+        (Mode::Ensemble { sid, membership }, joining)
+    }
+
+    /// How the old ensemble, by its own config, differs from what this server was told. Servers that count quorums
+    /// differently could elect two leaders, and with mixed-up ids the wrong old server would be stopped.
+    #[must_use]
+    pub fn mismatch(&self, theirs: &Membership) -> Option<String> {
+        if !theirs.groups.is_empty() {
+            return Some("the old ensemble has groups of voters; remove them first".to_owned());
+        }
+        let ids = |ids: &mut dyn Iterator<Item = Sid>| {
+            let ids: Vec<String> = ids.map(|sid| sid.to_string()).collect();
+            ids.join(", ")
+        };
+        let (voters, told) = (
+            ids(&mut theirs.voters()),
+            ids(&mut self.old.keys().copied()),
+        );
+        if voters != told {
+            return Some(format!(
+                "the old ensemble has the voters {voters}, not {told}"
+            ));
+        }
+        theirs.servers.iter().find_map(|(sid, line)| {
+            let mut alike = self.old.iter().filter(|(_, old)| is_same_server(old, line));
+            let (told, _) = alike.next().filter(|(told, _)| *told != sid)?;
+            let host = &line.host;
+            Some(format!(
+                "{host} has the id {sid} in the old ensemble, not {told}"
+            ))
+        })
+    }
+
+    /// Whether these members have the new addresses.
+    #[must_use]
+    pub fn is_over(&self, members: &Membership) -> bool {
+        has_moved(&self.servers, members)
+    }
+
+    /// The same configs with the addresses at which the servers are found. Each may be the new or the old one, and
+    /// only the one that has the vote listens.
+    #[must_use]
+    pub fn addresses(&self, mut configs: Configs) -> Configs {
+        if self.is_over(&configs.committed) {
+            return configs;
+        }
+        let all = std::iter::once(&mut configs.committed).chain(&mut configs.proposed);
+        for (sid, line) in all.flat_map(|config| &mut config.servers) {
+            let Some(new) = self.servers.get(sid) else {
+                continue;
+            };
+            let old = std::mem::replace(line, new.clone());
+            if *sid != self.sid() && old.quorum_places() != new.quorum_places() {
+                line.more.push(PeerAddress {
+                    host: old.host,
+                    quorum_port: old.quorum_port,
+                    election_port: old.election_port,
+                });
+                line.more.extend(old.more);
+            }
+        }
+        configs
+    }
+
+    /// Gives or takes the vote, durably and from the next start on.
+    ///
+    /// # Errors
+    /// A file that cannot be written or removed.
+    pub fn set_vote(&self, votes: bool) -> io::Result<()> {
+        let file = &self.vote_file;
+        if votes {
+            return replace(file, &format!("server={}\n", self.id));
+        }
+        let removed = fs::remove_file(file)
+            .and_then(|()| file.parent().map_or(Ok(()), |d| File::open(d)?.sync_all()));
+        removed.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", file.display())))
+    }
+}
+
+/// Whether two lines have the same port and the same host, of which one may have more of the domain.
+fn is_same_server(a: &ServerSpec, b: &ServerSpec) -> bool {
+    let [x, y] = [a, b].map(|line| format!("{}.", line.host.trim_end_matches('.')));
+    a.quorum_port == b.quorum_port && (x.starts_with(&y) || y.starts_with(&x))
+}
+
+/// One reconfiguration moves all servers, and later ones may remove some: any new address shows that it was done.
+fn has_moved(new: &BTreeMap<Sid, ServerSpec>, members: &Membership) -> bool {
+    new.iter().any(|(sid, new)| {
+        let member = members.servers.get(sid);
+        member.is_some_and(|member| member.quorum_places() == new.quorum_places())
+    })
+}
+
+#[cfg(test)]
+mod tests;

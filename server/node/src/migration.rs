@@ -1,0 +1,207 @@
+//! Gives a new server the vote of a stopped old one, and gives it back: see [`crate::config::Migration`].
+//!
+//! Either way a server takes over an id without knowing what was acknowledged under it. So a barrier comes first: a
+//! write that the other voters commit while nobody votes under that id. They then have all that was ever committed,
+//! and so has the server through which the write went.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+use zk_core::{Peer, Status};
+use zk_wire::client::{MultiOp, Request};
+
+use crate::client_port::{CallError, ClientPort, Superuser};
+use crate::config::Migration;
+use crate::monitor::Monitor;
+
+/// Bound of a barrier: a request that takes longer may come from an operator that has been replaced.
+const BARRIER_MAX: Duration = Duration::from_secs(4);
+
+/// Between two looks at the disk.
+const DISK_POLL: Duration = Duration::from_millis(2);
+
+/// Stands for "no generation".
+const NONE: i64 = -1;
+
+/// What is asked of a new server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Action {
+    /// The old server is stopped: vote in its place.
+    Vote,
+    /// Stop voting.
+    Withdraw,
+    /// Make it safe for the old server to start again with its outdated disk.
+    Release,
+}
+
+/// Why it was not done.
+#[derive(Debug, Error)]
+pub(crate) enum Refused {
+    #[error(
+        "this server takes part in no migration: it has no quorate.migration lines, or its ensemble has their addresses"
+    )]
+    NoMigration,
+    #[error("a request of generation {0} came before this one")]
+    Outdated(i64),
+    #[error("this server is about to restart; read its status again")]
+    Restarting,
+    #[error("this server votes; withdraw its vote first")]
+    Votes,
+    #[error("{0}")]
+    Unfit(String),
+    #[error("the ensemble did not commit a write through this server: {0}")]
+    Barrier(#[from] CallError),
+    #[error("{0}; repair the disk, and restart this server")]
+    Disk(#[from] std::io::Error),
+}
+
+/// The migration in `/v1/status`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationPage {
+    /// The id of the old server whose place this one takes.
+    pub server_id: i64,
+    /// Whether it votes, or will after a restart. The old server must not run then.
+    pub votes: bool,
+    /// The generation of the last request that made it safe to start the old server.
+    pub released: Option<i64>,
+    /// Why it cannot be counted on as a voter.
+    pub problem: Option<String>,
+}
+
+/// What was asked of this process.
+#[derive(Debug)]
+pub struct Requests {
+    /// The highest generation so far. Held while a request is carried out.
+    generation: tokio::sync::Mutex<i64>,
+    /// The vote on disk is not that of this process.
+    restarts: AtomicBool,
+    released: AtomicI64,
+}
+
+impl Default for Requests {
+    fn default() -> Self {
+        Self {
+            generation: tokio::sync::Mutex::new(NONE),
+            restarts: AtomicBool::new(false),
+            released: AtomicI64::new(NONE),
+        }
+    }
+}
+
+/// The migration, unless it is over.
+fn under_way<'a>(monitor: &'a Monitor, status: &Status) -> Option<&'a Migration> {
+    let members = &status.configs.as_ref()?.committed;
+    let migration = monitor.settings.migration.as_ref();
+    migration.filter(|migration| !migration.is_over(members))
+}
+
+/// How far it is.
+pub(crate) fn page(monitor: &Monitor, status: &Status) -> Option<MigrationPage> {
+    let migration = under_way(monitor, status)?;
+    let requests = &monitor.migration;
+    let released = requests.released.load(Ordering::SeqCst);
+    let restarts = requests.restarts.load(Ordering::SeqCst);
+    let restarting = restarts.then(|| "it is about to restart".to_owned());
+    Some(MigrationPage {
+        server_id: migration.id.0,
+        votes: migration.votes || restarts,
+        released: Some(released).filter(|generation| *generation != NONE),
+        problem: restarting.or_else(|| problem(migration, status)),
+    })
+}
+
+/// Why this server must not vote.
+fn problem(migration: &Migration, status: &Status) -> Option<String> {
+    let configs = status.configs.as_ref()?;
+    if !status.serving {
+        return Some("it is not in sync with a leader".to_owned());
+    }
+    if status.digest_mismatches > 0 {
+        let why = "the digest of its data is not the leader's; give it an empty data directory";
+        return Some(why.to_owned());
+    }
+    if configs.proposed.is_some() {
+        return Some("a reconfiguration is in progress".to_owned());
+    }
+    // Static members are not taken from the leader.
+    migration.mismatch(status.leader_config.as_ref().unwrap_or(&configs.committed))
+}
+
+/// Carries out a request, unless one of a higher generation came before it. Returns whether the process has to restart.
+pub(crate) async fn carry_out(
+    port: &Arc<ClientPort>,
+    action: Action,
+    generation: i64,
+) -> Result<bool, Refused> {
+    let monitor = &port.monitor;
+    let requests = &monitor.migration;
+    let mut highest = requests.generation.lock().await;
+    let status = &monitor.published().status;
+    let migration = under_way(monitor, status).ok_or(Refused::NoMigration)?;
+    if generation < *highest {
+        return Err(Refused::Outdated(*highest));
+    }
+    *highest = generation;
+    if requests.restarts.load(Ordering::SeqCst) {
+        return Err(Refused::Restarting);
+    }
+    match (action, migration.votes) {
+        (Action::Vote, true) | (Action::Withdraw, false) => return Ok(false),
+        (Action::Release, true) => return Err(Refused::Votes),
+        (Action::Release, false) => {
+            barrier(port).await?;
+            requests.released.store(generation, Ordering::SeqCst);
+            info!("migration: the old server {} may start", migration.id);
+            return Ok(false);
+        }
+        (Action::Vote, false) => {
+            requests.released.store(NONE, Ordering::SeqCst);
+            let status = barrier(port).await?;
+            if let Some(why) = problem(migration, &status) {
+                return Err(Refused::Unfit(why));
+            }
+            info!(
+                "migration: voting as server {} from zxid {} and digest {:016x} on",
+                migration.id, status.zxid_applied, status.digest
+            );
+        }
+        (Action::Withdraw, true) => {
+            info!("migration: withdrawing the vote of server {}", migration.id);
+        }
+    }
+    // First: whoever reads the status must not take a server that may come back with a vote for one without.
+    requests.restarts.store(true, Ordering::SeqCst);
+    let migration = migration.clone();
+    let written = tokio::task::spawn_blocking(move || migration.set_vote(!migration.votes));
+    written.await.map_err(std::io::Error::other)??;
+    Ok(true)
+}
+
+/// Has a write committed that changes nothing, and waits until it is on this server's disk.
+async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
+    let queries = &port.monitor.queries;
+    let stops = || CallError::Closed("the server is shutting down".to_owned());
+    let pass = async {
+        let mut session = Superuser::connect(port).await?;
+        let check = MultiOp::Check {
+            path: "/".to_owned(),
+            version: -1,
+        };
+        session.call(&Request::Multi(vec![check])).await?;
+        session.close().await;
+        let issued = queries.ask(Peer::disk_issued).await.ok_or_else(stops)?;
+        while queries.ask(Peer::disk_durable).await.ok_or_else(stops)? < issued {
+            sleep(DISK_POLL).await;
+        }
+        queries.ask(Peer::status).await.ok_or_else(stops)
+    };
+    let passed = timeout(BARRIER_MAX, pass).await;
+    passed.map_err(|_| CallError::Late)?
+}
