@@ -146,6 +146,7 @@ spec:
                 properties:
                   fromBackup:
                     description: A backup that is restored.
+                    nullable: true
                     properties:
                       at:
                         description: >-
@@ -227,9 +228,30 @@ spec:
                       rule: has(self.url) != has(self.volume)
                     - message: "fromBackup can have at or zxid, not both: remove one of them"
                       rule: "!has(self.at) || !has(self.zxid)"
-                required:
-                - fromBackup
+                  fromEnsemble:
+                    description: A running ensemble that is migrated with its sessions. `migration` says how far.
+                    nullable: true
+                    properties:
+                      clientPort:
+                        default: 2181
+                        description: The port of its pods for clients without TLS. The operator sends `srvr` to it.
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        type: integer
+                      statefulSet:
+                        description: Name of its StatefulSet.
+                        maxLength: 61
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - statefulSet
+                    type: object
                 type: object
+                x-kubernetes-validations:
+                - message: "bootstrap needs either fromBackup or fromEnsemble: write one of them, or remove bootstrap"
+                  rule: has(self.fromBackup) != has(self.fromEnsemble)
               config:
                 additionalProperties:
                   maxLength: 1024
@@ -373,6 +395,24 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              migration:
+                description: >-
+                  How far the migration from `bootstrap.fromEnsemble` is to go. By default the
+                  new servers only follow.
+                nullable: true
+                properties:
+                  stage:
+                    default: Follow
+                    description: |-
+                      Follow: the new servers follow the old ensemble without a vote; after Switch, this goes back. Switch: the old
+                      servers are stopped one at a time, and the new ones take their votes. Finish: the same, and then there is no way
+                      back.
+                    enum:
+                    - Follow
+                    - Switch
+                    - Finish
+                    type: string
+                type: object
               networkPolicy:
                 description: Who may connect to the servers over the network. Everybody by default.
                 nullable: true
@@ -3457,6 +3497,83 @@ spec:
                 - version
                 - voters
                 type: object
+              migration:
+                description: The migration from `spec.bootstrap.fromEnsemble`.
+                nullable: true
+                properties:
+                  blockers:
+                    description: What keeps the next vote from moving.
+                    items:
+                      type: string
+                    type: array
+                  moved:
+                    description: >-
+                      Ids whose vote is with the new server, or on its way. Their old servers are
+                      kept stopped.
+                    items:
+                      format: uint8
+                      maximum: 255.0
+                      minimum: 0.0
+                      type: integer
+                    type: array
+                  oldServers:
+                    description: The old servers that have a pod.
+                    items:
+                      description: A server of the old ensemble.
+                      properties:
+                        mode:
+                          description: >-
+                            Its mode, such as `leader`; absent if it does not serve clients or does not
+                            answer.
+                          nullable: true
+                          type: string
+                        pod:
+                          description: The pod it runs in.
+                          type: string
+                        serverId:
+                          description: Its id.
+                          format: uint8
+                          maximum: 255.0
+                          minimum: 0.0
+                          type: integer
+                        version:
+                          description: Its version.
+                          nullable: true
+                          type: string
+                      required:
+                      - pod
+                      - serverId
+                      type: object
+                    type: array
+                  peerService:
+                    description: The Service that gives the old pods their DNS names.
+                    type: string
+                  returning:
+                    description: The id whose old server is being started again.
+                    format: uint8
+                    maximum: 255.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  services:
+                    description: The old Services. Each also leads to the new servers that vote.
+                    items:
+                      type: string
+                    type: array
+                  state:
+                    description: How far it is.
+                    enum:
+                    - Following
+                    - Switching
+                    - Switched
+                    - RollingBack
+                    - Finishing
+                    - Finished
+                    type: string
+                required:
+                - peerService
+                - state
+                type: object
               observedGeneration:
                 description: Generation of the spec that this status describes.
                 format: int64
@@ -3659,6 +3776,8 @@ spec:
           rule: >-
             has(self.spec.bootstrap) == has(oldSelf.spec.bootstrap) &&
             (!has(self.spec.bootstrap) || self.spec.bootstrap == oldSelf.spec.bootstrap)
+        - message: "migration has no effect without bootstrap.fromEnsemble: remove it, or create a new ZkEnsemble with both"
+          rule: "!has(self.spec.migration) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.fromEnsemble))"
     served: true
     storage: true
     subresources:

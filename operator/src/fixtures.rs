@@ -7,9 +7,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::crd::{
-    Backup, Bootstrap, ClientTls, ClientTlsMode, Formation, FromBackup, IssuerRef, Listener,
-    ListenerServers, ListenerTls, ListenerType, ObserverZone, Observers, PeerTls, PeerTlsMode,
-    Spread, Storage, Tls, Voters, ZkEnsemble, ZkEnsembleSpec, ZkEnsembleStatus,
+    Backup, Bootstrap, ClientTls, ClientTlsMode, Formation, FromBackup, FromEnsemble, IssuerRef,
+    Listener, ListenerServers, ListenerTls, ListenerType, ObserverZone, Observers, PeerTls,
+    PeerTlsMode, Spread, Storage, Tls, Voters, ZkEnsemble, ZkEnsembleSpec, ZkEnsembleStatus,
 };
 use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::{self, Servers};
@@ -74,6 +74,7 @@ pub(crate) fn ensemble(replicas: i32) -> ZkEnsemble {
             volumes: None,
             backup: None,
             bootstrap: None,
+            migration: None,
             updates: None,
             network_policy: None,
             config: std::collections::BTreeMap::new(),
@@ -182,7 +183,21 @@ pub(crate) fn valid_from_backup(replicas: i32) -> ValidatedEnsemble {
     let mut object = ensemble(replicas);
     object.status = None;
     let from_backup = from_backup();
-    object.spec.bootstrap = Some(Bootstrap { from_backup });
+    object.spec.bootstrap = Some(Bootstrap::from(from_backup));
+    validate(&object, &defaults()).unwrap().unwrap()
+}
+
+/// So many voters of an ensemble that is migrated from the StatefulSet `zookeeper`, before anything of it is there.
+pub(crate) fn valid_from_ensemble(replicas: i32) -> ValidatedEnsemble {
+    let mut object = ensemble(replicas);
+    object.status = None;
+    object.spec.bootstrap = Some(Bootstrap {
+        from_backup: None,
+        from_ensemble: Some(FromEnsemble {
+            stateful_set: "zookeeper".to_owned(),
+            client_port: 2181,
+        }),
+    });
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
@@ -344,6 +359,7 @@ pub(crate) fn voter(
             history: History::Whole,
             zxid_logged: "0x100000005".to_owned(),
             restored: None,
+            migration: None,
             config: ReportedConfig {
                 version: ConfigVersion::default(),
                 voters: members.clone(),

@@ -5,13 +5,33 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use super::backup::{BackupVolume, name_schema, url_schema};
+use super::migration::FromEnsemble;
 
 /// How an ensemble gets its first data.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("has(self.fromBackup) != has(self.fromEnsemble)").message(
+        "bootstrap needs either fromBackup or fromEnsemble: write one of them, or remove bootstrap"
+    )
+)]
 pub struct Bootstrap {
     /// A backup that is restored.
-    pub from_backup: FromBackup,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_backup: Option<FromBackup>,
+
+    /// A running ensemble that is migrated with its sessions. `migration` says how far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_ensemble: Option<FromEnsemble>,
+}
+
+impl From<FromBackup> for Bootstrap {
+    fn from(from_backup: FromBackup) -> Self {
+        Self {
+            from_backup: Some(from_backup),
+            from_ensemble: None,
+        }
+    }
 }
 
 /// The backup that an ensemble begins with. The first voter restores it, and the others copy its data.

@@ -29,6 +29,11 @@ mod manifest;
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
 )]
+mod migration;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
 mod network;
 #[expect(
     unreachable_pub,
@@ -67,6 +72,10 @@ pub use chart_schema::chart_schema;
 pub use files::{FileMount, FileVolume};
 pub use listeners::{Listener, ListenerServers, ListenerTls, ListenerType};
 pub use manifest::{crd, crd_yaml};
+pub use migration::{
+    FromEnsemble, MIGRATE_TO_ANNOTATION, Migration, MigrationStage, MigrationState,
+    MigrationStatus, OldServer,
+};
 pub use network::NetworkAccess;
 pub use observers::{
     Ephemeral, OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverStorage, ObserverZone, Observers,

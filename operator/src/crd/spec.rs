@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::Backup;
 use super::bootstrap::Bootstrap;
 use super::listeners::Listener;
+use super::migration::Migration;
 use super::network::NetworkAccess;
 use super::observers::Observers;
 use super::quantities;
@@ -136,6 +137,11 @@ use super::updates::Updates;
     ).message(
         "bootstrap cannot be changed, because it says how the ensemble began; set it back to its old value, or \
          create a new ZkEnsemble with the other one"
+    ),
+    validation = Rule::new(
+        "!has(self.spec.migration) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.fromEnsemble))"
+    ).message(
+        "migration has no effect without bootstrap.fromEnsemble: remove it, or create a new ZkEnsemble with both"
     )
 )]
 #[serde(rename_all = "camelCase")]
@@ -179,6 +185,10 @@ pub struct ZkEnsembleSpec {
     /// How the ensemble gets its first data. Empty by default. It has no effect where the volumes have data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
+
+    /// How far the migration from `bootstrap.fromEnsemble` is to go. By default the new servers only follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Migration>,
 
     /// When servers may be restarted with a new spec. At any time by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]

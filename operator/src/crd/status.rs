@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Recovery;
 use super::backup::BackupStatus;
+use super::migration::MigrationStatus;
 
 /// The types of the conditions; all but those of certificates and of the backup are always present.
 pub mod condition_type {
@@ -87,6 +88,9 @@ pub struct ZkEnsembleStatus {
     /// The last recovery from the loss of a quorum, and the last request for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
+    /// The migration from `spec.bootstrap.fromEnsemble`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigrationStatus>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::jiff::Timestamp;
@@ -135,6 +136,7 @@ pub async fn objects(
         listeners,
         observers,
         backup,
+        old_services,
     } = wanted;
     let mut to = Target {
         client,
@@ -151,6 +153,10 @@ pub async fn objects(
     to.applied.is_held = !to.applied.refusals.is_empty();
     let is_held = to.applied.is_held;
     to.apply(clients, "apply the Service for clients").await?;
+    for slice in old_services {
+        to.apply(slice, "apply the EndpointSlice of an old Service")
+            .await?;
+    }
     if let Some(budget) = disruption_budget {
         to.apply(budget, "apply the PodDisruptionBudget").await?;
     }
@@ -200,6 +206,9 @@ pub async fn remove(
         SurplusKind::Service => remove_one::<Service>(client, namespace, object).await?,
         SurplusKind::PodDisruptionBudget => {
             remove_one::<PodDisruptionBudget>(client, namespace, object).await?
+        }
+        SurplusKind::EndpointSlice => {
+            remove_one::<EndpointSlice>(client, namespace, object).await?
         }
         SurplusKind::NetworkPolicy => {
             remove_one::<NetworkPolicy>(client, namespace, object).await?

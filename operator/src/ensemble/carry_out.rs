@@ -1,10 +1,13 @@
 //! Carries out the one step of a plan. Whatever became of it, the next look at the cluster tells.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use tokio::time::timeout;
 
 use super::Context;
 use super::build::server_line;
@@ -12,7 +15,7 @@ use super::delete::{DELETE_WITHIN, Deletion, delete};
 use super::error::{Called, ReconcileError};
 use super::plan::{Place, Step};
 use super::validate::ValidatedEnsemble;
-use crate::members::{Beginning, Change, ConfigVersion, Credential, Members};
+use crate::members::{Beginning, Change, ConfigVersion, Credential, Members, VoteRequest};
 use crate::quantity::Size;
 
 /// What became of a step.
@@ -31,6 +34,7 @@ pub(super) enum Outcome {
 /// # Errors
 ///
 /// When the API server does not answer or refuses for another reason than that things have changed.
+#[expect(clippy::too_many_lines, reason = "one arm per step")]
 pub(super) async fn carry_out<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
@@ -80,12 +84,45 @@ pub(super) async fn carry_out<M: Members>(
             size,
             ..
         } => grow_volume(&context.client, &ensemble.namespace, (claim, version), size).await?,
+        Step::ScaleOldSet { name, version, ids } => {
+            scale(&context.client, &ensemble.namespace, (name, version), ids).await?
+        }
+        Step::MoveVote {
+            server,
+            action,
+            generation,
+            ..
+        } => {
+            let request = VoteRequest {
+                action: *action,
+                life: &server.life,
+                generation: *generation,
+            };
+            match context
+                .members
+                .move_vote(server.ip, &credential, request)
+                .await
+            {
+                Ok(()) => Outcome::Done,
+                Err(undone) => Outcome::Refused(format!("{}: {undone}", server.pod)),
+            }
+        }
+        Step::FinishMigration { via, from, leaving } => {
+            let ids = ensemble.founders().voters.into_iter();
+            let joining = ids.map(|id| server_line(ensemble, id)).collect();
+            reconfigure(context, &credential, via, *from, joining, leaving.clone()).await
+        }
         Step::RecreateSet { name, uid, version } => {
             let seen = (uid.as_str(), version.as_str());
             orphan_pods(&context.client, &ensemble.namespace, name, seen).await?
         }
     };
-    match &outcome {
+    log(ensemble, step, &outcome);
+    Ok(outcome)
+}
+
+fn log(ensemble: &ValidatedEnsemble, step: &Step, outcome: &Outcome) {
+    match outcome {
         Outcome::Done => tracing::info!(ensemble = %ensemble.name,
             namespace = %ensemble.namespace, reason = step.reason(), "{}", step.text()),
         Outcome::Overtaken => tracing::info!(ensemble = %ensemble.name,
@@ -95,7 +132,6 @@ pub(super) async fn carry_out<M: Members>(
             namespace = %ensemble.namespace, reason = step.reason(), why, "failed: {}",
             step.text()),
     }
-    Ok(outcome)
 }
 
 /// Tells each of them; those that were told stay told when another one does not answer.
@@ -162,6 +198,36 @@ async fn grow_volume(
     let patched = api
         .patch(claim, &PatchParams::default(), &Patch::Merge(patch))
         .await;
+    outcome_of(patched).called("patch the claim of a volume")
+}
+
+/// Has a StatefulSet of this version run the pods of these ids. Not late: by then a new server may have the vote.
+async fn scale(
+    client: &Client,
+    namespace: &str,
+    (name, version): (&str, &str),
+    ids: &BTreeSet<u8>,
+) -> Result<Outcome, ReconcileError> {
+    let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
+    let start = ids
+        .first()
+        .map(|id| id.saturating_sub(1))
+        .filter(|start| *start > 0);
+    let patch = Patch::Merge(serde_json::json!({
+        "metadata": {"resourceVersion": version},
+        "spec": {
+            "replicas": ids.len(),
+            "ordinals": start.map(|start| serde_json::json!({"start": start})),
+        },
+    }));
+    let params = PatchParams::default();
+    match timeout(DELETE_WITHIN, api.patch(name, &params, &patch)).await {
+        Ok(patched) => outcome_of(patched).called("scale the old StatefulSet"),
+        Err(_) => Ok(Deletion::Late.into()),
+    }
+}
+
+fn outcome_of<K>(patched: Result<K, kube::Error>) -> Result<Outcome, kube::Error> {
     match patched {
         Ok(_) => Ok(Outcome::Done),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(Outcome::Overtaken),
@@ -169,7 +235,7 @@ async fn grow_volume(
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) => {
             Ok(Outcome::Refused(status.message))
         }
-        Err(error) => Err(error).called("patch the claim of a volume"),
+        Err(error) => Err(error),
     }
 }
 

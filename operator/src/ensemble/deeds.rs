@@ -6,6 +6,7 @@ use super::build;
 use super::carry_out::{Outcome, carry_out};
 use super::certificates::{self, Due};
 use super::error::ReconcileError;
+use super::migration;
 use super::observe::Observed;
 use super::plan::{Plan, Step, Truth, Verdict};
 use super::refusals::{self, Refusal};
@@ -116,7 +117,7 @@ impl Deeds {
     ) -> Result<(), ReconcileError> {
         let (ensemble, observed, plan) = (found.ensemble, found.observed, found.plan);
         let (client, namespace) = (&context.client, &ensemble.namespace);
-        let wanted = build::build(
+        let mut wanted = build::build(
             ensemble,
             &plan.members,
             plan.slots,
@@ -124,6 +125,8 @@ impl Deeds {
             &plan.stamps,
             &Zones::of(ensemble, found.latched, observed),
         );
+        wanted.old_services =
+            migration::endpoint_slices(ensemble, observed, plan.migration.as_ref());
         let (ledger, applied) = (&context.ledger, &mut self.applied);
         let written = apply::objects(client, namespace, ledger, wanted, observed, applied);
         Box::pin(written).await?;

@@ -35,7 +35,7 @@ pub(super) async fn stepped(
         type_,
         reason: step.reason().to_owned(),
         note: Some(note),
-        action: action(step).to_owned(),
+        action: action(step),
         // Repeated events are counted under the note of the first: those about another pod are others.
         secondary: step.pod().map(|pod| reference(object, POD, pod)),
     };
@@ -155,16 +155,21 @@ fn reference(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
 }
 
 /// What was done, in the API's words.
-fn action(step: &Step) -> &'static str {
-    match step {
+/// Repeated events are counted under the note of the first: steps with other notes need other actions.
+fn action(step: &Step) -> String {
+    let action = match step {
         Step::Form { .. } => "Form",
         Step::Restart { .. } => "Restart",
-        Step::AddVoter { .. } | Step::ReplaceVoter { .. } | Step::RemoveVoter { .. } => {
-            "Reconfigure"
-        }
+        Step::AddVoter { .. }
+        | Step::ReplaceVoter { .. }
+        | Step::RemoveVoter { .. }
+        | Step::FinishMigration { .. } => "Reconfigure",
         Step::GrowVolume { .. } => "Grow",
         Step::RecreateSet { .. } => "Recreate",
-    }
+        Step::ScaleOldSet { ids, .. } => return format!("Scale to {ids:?}"),
+        Step::MoveVote { action, .. } => return format!("{action:?}"),
+    };
+    action.to_owned()
 }
 
 async fn publish(recorder: &Recorder, object: &ZkEnsemble, mut event: Event) {

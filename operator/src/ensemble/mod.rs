@@ -17,6 +17,7 @@ pub mod error;
 mod events;
 mod listeners;
 pub mod membership;
+pub mod migration;
 mod neighbours;
 mod network;
 pub mod observe;
@@ -178,7 +179,13 @@ async fn look<M: Members>(
         false => Ok(ensemble),
     };
     match ensemble {
-        Ok(ensemble) => Box::pin(go_on(context, object, &ensemble, &observed)).await,
+        Ok(ensemble) => match migration::not_found(&ensemble, &observed.old) {
+            Some(message) => {
+                refuse(context, &object, "OldEnsembleNotFound", &message).await?;
+                Ok(Action::requeue(PACE_NOT_TAKEN))
+            }
+            None => Box::pin(go_on(context, object, &ensemble, &observed)).await,
+        },
         Err(Hindrance::Leaving(message)) => {
             refuse(context, &object, LEAVING, &message).await?;
             Ok(Action::requeue(PACE_LEAVING))

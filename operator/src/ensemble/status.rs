@@ -37,6 +37,7 @@ pub fn latch(
         formation: Some(plan.formation.clone()),
         membership: plan.formation.complete.then(|| plan.members.to_record()),
         recovery: plan.recovery.clone(),
+        migration: plan.migration.clone(),
         observers: observers_on_record(previous, ensemble),
         ..previous.cloned().unwrap_or_default()
     }
@@ -117,7 +118,8 @@ pub fn report(
         .collect();
     let serving = members
         .iter()
-        .filter(|member| member.votes && member.state == MemberState::Serving)
+        .filter(|member| plan.members.voters.contains(&member.server_id))
+        .filter(|member| member.state == MemberState::Serving)
         .count();
     let zones: BTreeSet<&String> = members
         .iter()
@@ -127,7 +129,10 @@ pub fn report(
     let desired = i32::from(ensemble.replicas);
     let leader = plan.leader.map(|id| Leader {
         server_id: id,
-        pod: ensemble.pod_of(id),
+        pod: match &ensemble.migration {
+            Some(spec) if is_old_vote(plan, id) => spec.pod_of(id),
+            _ => ensemble.pod_of(id),
+        },
     });
     let mut verdicts = plan.conditions.clone();
     if let Some(why) = failed {
@@ -237,6 +242,12 @@ pub async fn write(
     Ok(Some(written))
 }
 
+/// Whether a server of the ensemble that is being migrated has the vote of this id.
+fn is_old_vote(plan: &Plan, id: u8) -> bool {
+    let migration = plan.migration.as_ref().filter(|_| !plan.formation.complete);
+    migration.is_some_and(|migration| !migration.moved.contains(&id))
+}
+
 fn member(
     server_id: u8,
     pod: String,
@@ -258,7 +269,7 @@ fn member(
     Member {
         server_id,
         pod,
-        votes: plan.members.voters.contains(&server_id),
+        votes: plan.members.voters.contains(&server_id) && !is_old_vote(plan, server_id),
         node,
         zone,
         role: report.map_or(MemberRole::Unknown, |report| report.role.into()),

@@ -18,6 +18,7 @@ use super::certificates::{CertificateSource, Forbidden, IssuingRules, TlsSpec};
 use super::error::ReconcileError;
 use super::listeners;
 use super::membership::Membership;
+use super::migration::MigrationSpec;
 use super::network;
 use super::observers::{ObserverGroup, ObserverSpec};
 use super::recovery::{RECOVER_ANNOTATION, clip};
@@ -112,6 +113,8 @@ pub struct ValidatedEnsemble {
     pub backup: Option<BackupSpec>,
     /// The backup that the ensemble begins or began with.
     pub origin: Option<Origin>,
+    /// The running ensemble that it is or was migrated from.
+    pub migration: Option<MigrationSpec>,
     /// What TLS is wanted.
     pub tls: TlsSpec,
     /// What of it no issuer may be asked for.
@@ -187,6 +190,9 @@ pub enum InvalidSpec {
         suffix = BACKUP_SUFFIX
     )]
     BackupName(String),
+    /// A field about the old ensemble that cannot be.
+    #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/api.md")]
+    FromEnsemble(&'static str),
     /// A record of the status that only a person can have changed.
     #[error(
         "status.{0} was changed by something other than the operator; restore it from a backup of this \
@@ -404,6 +410,7 @@ pub fn validate(
         observers: checked.observers,
         backup: checked.backup,
         origin: checked.origin,
+        migration: checked.migration,
         forbidden: defaults.issuing.check(&checked.tls, &checked.listeners),
         tls: checked.tls,
         listeners: checked.listeners,
@@ -426,6 +433,7 @@ struct Checked {
     observers: ObserverSpec,
     backup: Option<BackupSpec>,
     origin: Option<Origin>,
+    migration: Option<MigrationSpec>,
     tls: TlsSpec,
     listeners: Vec<Listener>,
     updates: UpdateTimes,
@@ -442,22 +450,35 @@ fn check(
     let tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
     check_secret_name(name, &tls)?;
     let replicas = parse_replicas(spec.voters.replicas)?;
-    let origin = spec
-        .bootstrap
+    let bootstrap = spec.bootstrap.clone().unwrap_or_default();
+    let origin = bootstrap
+        .from_backup
         .as_ref()
-        .map(|b| Origin::read(&b.from_backup));
-    let origin = origin.transpose()?;
+        .map(Origin::read)
+        .transpose()?;
+    let stage = spec.migration.clone().unwrap_or_default().stage;
+    let record = status.and_then(|status| status.migration.as_ref());
+    let migration = bootstrap.from_ensemble.as_ref();
+    let migration = migration
+        .map(|from| MigrationSpec::read(from, stage, record))
+        .transpose()?;
     // One server restores, so that there is one history.
     let founders = if origin.is_some() { 1 } else { replicas };
+    let formation = read_formation(founders, status)?;
+    // Observers and the backup's server come afterwards: the old ensemble is to see as few new servers as possible.
+    let is_own = migration.is_none() || formation.complete;
+    let observers = spec.observers.as_ref().filter(|_| is_own);
+    let backup = spec.backup.as_ref().map(BackupSpec::read).transpose()?;
     Ok(Checked {
         replicas,
         replace_after_s: parse_replace_after(&spec.voters)?,
-        formation: read_formation(founders, status)?,
+        formation,
         recorded: read_membership(status)?,
         storage_size: parse_size(&spec.voters.storage.size)?,
-        observers: ObserverSpec::read(spec.observers.as_ref(), status)?,
-        backup: spec.backup.as_ref().map(BackupSpec::read).transpose()?,
+        observers: ObserverSpec::read(observers, status)?,
+        backup: backup.filter(|_| is_own),
         origin,
+        migration,
         listeners: listeners::read(&spec.listeners, &tls)?,
         tls,
         updates: UpdateTimes::read(spec.updates.as_ref())?,
@@ -538,8 +559,13 @@ fn check_name(name: &str) -> Result<(), InvalidSpec> {
 
 /// Whether a text can begin or end the name of a Service: a label of DNS, a letter first.
 pub(super) fn is_label(text: &str, len_max: usize) -> bool {
+    text.starts_with(|c: char| c.is_ascii_lowercase()) && is_dns_label(text, len_max)
+}
+
+/// The same, but a digit may come first.
+pub(super) fn is_dns_label(text: &str, len_max: usize) -> bool {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-    text.starts_with(|c: char| c.is_ascii_lowercase())
+    text.starts_with(|c: char| c != '-')
         && !text.ends_with('-')
         && text.len() <= len_max
         && text.bytes().all(plain)

@@ -2,7 +2,7 @@
 //! servers.
 
 /// Names of all calls. One that is missing here fails, so that no call can be forgotten.
-pub const CALLS: [&str; 50] = [
+pub const CALLS: [&str; 57] = [
     // Of the process when it starts, and as long as it works.
     "get-leases",
     "create-leases",
@@ -55,6 +55,13 @@ pub const CALLS: [&str; 50] = [
     "delete-pods",
     "form-server",
     "reconfigure-server",
+    "get-pods",
+    "list-endpointslices",
+    "apply-endpointslices",
+    "delete-endpointslices",
+    "patch-statefulsets",
+    "ask-old-server",
+    "move-vote",
     "publish-events",
 ];
 

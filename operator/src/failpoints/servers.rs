@@ -1,10 +1,11 @@
 //! The failpoints around what is asked of servers.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::{Failpoints, Fault, When};
 use crate::members::{
-    BackupReport, Beginning, Change, Credential, MemberReport, Members, Silence, Undone,
+    BackupReport, Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone,
+    VoteRequest,
 };
 
 /// A way to the servers with failpoints around each question.
@@ -58,6 +59,27 @@ impl<M: Members> Members for FailpointMembers<M> {
         let report = self.inner.ask_backup(ip).await?;
         self.failpoints.reach(When::After, "ask-backup").await?;
         Ok(report)
+    }
+
+    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
+        self.failpoints
+            .reach(When::Before, "ask-old-server")
+            .await?;
+        let report = self.inner.ask_old(address).await?;
+        self.failpoints.reach(When::After, "ask-old-server").await?;
+        Ok(report)
+    }
+
+    async fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> Result<(), Undone> {
+        self.failpoints.reach(When::Before, "move-vote").await?;
+        self.inner.move_vote(ip, credential, request).await?;
+        self.failpoints.reach(When::After, "move-vote").await?;
+        Ok(())
     }
 
     async fn reconfigure(

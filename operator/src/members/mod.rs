@@ -9,6 +9,7 @@ mod backup;
 mod credential;
 /// One HTTP exchange.
 pub mod http;
+mod old;
 mod report;
 
 use std::future::Future;
@@ -24,9 +25,10 @@ use self::http::{Question, exchange};
 
 pub use backup::{BACKUP_PORT, BackupReport};
 pub use credential::{Credential, KEY_LEN, MasterKey};
+pub use old::OldReport;
 pub use report::{
-    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRefusal, ReportedRole,
-    ReportedSettings,
+    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration,
+    ReportedRefusal, ReportedRole, ReportedSettings,
 };
 
 /// Admin port of every server: probes, metrics and status.
@@ -39,7 +41,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(2);
 /// How long a change of the members may take; the server's own bound is shorter.
 const CHANGE_WITHIN: Duration = Duration::from_secs(35);
 
-/// How long a server may take to note that it may vote: less than another operator waits for the
+/// How long a server may take to note whether it may vote: less than another operator waits for the
 /// Lease, for this must not be said late.
 const FORM_WITHIN: Duration = Duration::from_secs(5);
 
@@ -106,6 +108,28 @@ pub struct Beginning<'a> {
     pub restored: bool,
 }
 
+/// What a new server is asked to do in a migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VoteAction {
+    /// Vote in place of the old server, which is stopped.
+    Vote,
+    /// Stop voting.
+    Withdraw,
+    /// Make it safe for the old server to start.
+    Release,
+}
+
+/// The same, for one process and one spec: a request that comes late must do nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VoteRequest<'a> {
+    /// What to do.
+    pub action: VoteAction,
+    /// The instance id of the process that was seen.
+    pub life: &'a str,
+    /// Generation of the spec that asks for it.
+    pub generation: i64,
+}
+
 /// The way to the servers; the seam where tests put made-up ones.
 pub trait Members: Send + Sync + 'static {
     /// Asks the server at `ip` for its status.
@@ -122,6 +146,20 @@ pub trait Members: Send + Sync + 'static {
 
     /// Asks the agent in the pod at `ip` how the backup is.
     fn ask_backup(&self, ip: IpAddr) -> impl Future<Output = Result<BackupReport, Silence>> + Send;
+
+    /// Asks a server of an ensemble that is being migrated, at its client port.
+    fn ask_old(
+        &self,
+        address: SocketAddr,
+    ) -> impl Future<Output = Result<OldReport, Silence>> + Send;
+
+    /// Has the new server at `ip` take or give back the vote of an old one.
+    fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> impl Future<Output = Result<(), Undone>> + Send;
 
     /// Has the server at `ip` change the members.
     fn reconfigure(
@@ -155,6 +193,20 @@ impl Members for HttpMembers {
         told(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
     }
 
+    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
+        old::ask(address).await
+    }
+
+    async fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> Result<(), Undone> {
+        let at = SocketAddr::new(ip, ADMIN_PORT);
+        deed(at, request.path(), credential, Bytes::new(), FORM_WITHIN).await
+    }
+
     async fn reconfigure(
         &self,
         ip: IpAddr,
@@ -178,6 +230,18 @@ impl Beginning<'_> {
         // Servers of earlier versions refuse what they do not know.
         let restored = if *restored { "&restored=true" } else { "" };
         format!("/v1/form?ensembleId={ensemble_id}&life={life}{restored}")
+    }
+}
+
+impl VoteRequest<'_> {
+    fn path(&self) -> String {
+        let action = match self.action {
+            VoteAction::Vote => "vote",
+            VoteAction::Withdraw => "withdraw",
+            VoteAction::Release => "release",
+        };
+        let (life, generation) = (self.life, self.generation);
+        format!("/v1/migration?action={action}&life={life}&generation={generation}")
     }
 }
 

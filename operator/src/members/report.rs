@@ -61,6 +61,9 @@ pub struct MemberReport {
     /// The last transaction in the data that was restored for it and that it has not taken yet.
     #[serde(default)]
     pub restored: Option<String>,
+    /// The migration that it takes part in.
+    #[serde(default)]
+    pub migration: Option<ReportedMigration>,
     /// The members, as it knows them.
     #[serde(default)]
     pub config: ReportedConfig,
@@ -73,11 +76,33 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
+    /// The id that follows from its pod.
+    pub fn own_id(&self) -> u8 {
+        let migration = self.migration.as_ref();
+        migration.map_or(self.server_id, |migration| migration.server_id)
+    }
+
     /// Whether there is nothing in it that could be lost: no transaction, and no promise.
     pub fn is_blank(&self) -> bool {
         let zxid = self.zxid_logged.trim_start_matches("0x");
         self.epoch == 0 && !zxid.is_empty() && zxid.bytes().all(|b| b == b'0')
     }
+}
+
+/// A new server in a migration.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReportedMigration {
+    /// The id of the old server whose place it takes. Until it votes, it runs under another one.
+    pub server_id: u8,
+    /// Whether it votes, or will after a restart.
+    pub votes: bool,
+    /// The generation of the spec for which it has made it safe to start the old server.
+    #[serde(default)]
+    pub released: Option<i64>,
+    /// Why it cannot be counted on as a voter.
+    #[serde(default)]
+    pub problem: Option<String>,
 }
 
 /// The members as a server knows them.

@@ -1,13 +1,14 @@
 //! The spans of what is asked of servers.
 
 use std::fmt::Display;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use opentelemetry::KeyValue;
 
 use super::{ReconcileTraces, end};
 use crate::members::{
-    BackupReport, Beginning, Change, Credential, MemberReport, Members, Silence, Undone,
+    BackupReport, Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone,
+    VoteRequest,
 };
 
 /// A way to the servers with a span around each question.
@@ -58,6 +59,21 @@ impl<M: Members> Members for TracedMembers<M> {
     async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
         self.traced("ask-backup", ip, self.inner.ask_backup(ip))
             .await
+    }
+
+    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
+        let report = self.inner.ask_old(address);
+        self.traced("ask-old-server", address.ip(), report).await
+    }
+
+    async fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> Result<(), Undone> {
+        let moved = self.inner.move_vote(ip, credential, request);
+        self.traced("move-vote", ip, moved).await
     }
 
     async fn reconfigure(

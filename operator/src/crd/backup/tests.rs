@@ -79,13 +79,13 @@ fn only_secrets_that_are_given_for_backups_are_used() {
 fn how_an_ensemble_began_cannot_be_changed() {
     let mut begun = ensemble(3);
     let from_backup = from_backup();
-    begun.spec.bootstrap = Some(Bootstrap { from_backup });
+    begun.spec.bootstrap = Some(Bootstrap::from(from_backup));
     assert!(validate_cel(&begun).is_ok());
     let mut changed = begun.clone();
     changed.spec.voters.replicas = 5;
     assert!(validate_cel_update(&changed, &begun).is_ok());
     if let Some(bootstrap) = &mut changed.spec.bootstrap {
-        bootstrap.from_backup.zxid = Some("0x1".to_owned());
+        bootstrap.from_backup.as_mut().unwrap().zxid = Some("0x1".to_owned());
     }
     for (new, old) in [
         (&changed, &begun),
@@ -96,7 +96,7 @@ fn how_an_ensemble_began_cannot_be_changed() {
         assert!(text.contains("bootstrap cannot be changed"), "{text}");
     }
     if let Some(bootstrap) = &mut changed.spec.bootstrap {
-        bootstrap.from_backup.at = Some("2026-03-01T12:00:00Z".to_owned());
+        bootstrap.from_backup.as_mut().unwrap().at = Some("2026-03-01T12:00:00Z".to_owned());
     }
     refused(&changed, "at or zxid, not both");
 }

@@ -172,6 +172,20 @@ fn zone_list(ensemble: &ValidatedEnsemble, zones: &Zones) -> String {
 /// Returns the members as `zoo.cfg` has them.
 fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     let mut text = String::new();
+    if ensemble.migrating().is_some() {
+        let new = members.voters.iter().map(|id| server_line(ensemble, *id));
+        for (old, new) in members.lines.iter().zip(new) {
+            push_line(
+                &mut text,
+                &old.replacen("server.", "quorate.migration.from.", 1),
+            );
+            push_line(
+                &mut text,
+                &new.replacen("server.", "quorate.migration.to.", 1),
+            );
+        }
+        return text;
+    }
     push_line(
         &mut text,
         &format!("quorate.members.version={}", members.version),

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -70,6 +71,8 @@ pub struct Resources {
     /// The server whose files are backed up, where that is wanted. It has no budget: one for a single pod would block
     /// drains for ever.
     pub backup: Option<StatefulSet>,
+    /// The new servers in the Services of an ensemble that is migrated. They follow from the pods, not from the spec.
+    pub old_services: Vec<EndpointSlice>,
 }
 
 /// What the StatefulSet of the voters says about their volumes.
@@ -164,6 +167,7 @@ pub fn build(
             .iter()
             .map(|group| set(Servers::Observers(group), group.replicas))
             .collect(),
+        old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
             let (stamp, known) = known_of(Servers::Backup);
             // Its data is a copy.

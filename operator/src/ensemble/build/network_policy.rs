@@ -7,7 +7,7 @@ use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::labels;
@@ -49,12 +49,33 @@ pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPoli
             pod_selector: Some(servers),
             policy_types: Some(vec!["Ingress".to_owned()]),
             ingress: Some(vec![
-                rule(vec![peers], of_peers),
+                rule(
+                    [peers].into_iter().chain(old_servers(ensemble)).collect(),
+                    of_peers,
+                ),
                 rule(access.client_from.clone(), CLIENT_PORTS),
                 rule(observing, of_metrics),
             ]),
             egress: None,
         }),
+    })
+}
+
+/// The pods of the ensemble that is being migrated.
+fn old_servers(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicyPeer> {
+    let spec = ensemble.migrating()?;
+    let pods = ensemble.founders().voters.into_iter();
+    let names = LabelSelectorRequirement {
+        key: "statefulset.kubernetes.io/pod-name".to_owned(),
+        operator: "In".to_owned(),
+        values: Some(pods.map(|id| spec.pod_of(id)).collect()),
+    };
+    Some(NetworkPolicyPeer {
+        pod_selector: Some(LabelSelector {
+            match_expressions: Some(vec![names]),
+            ..LabelSelector::default()
+        }),
+        ..NetworkPolicyPeer::default()
     })
 }
 

@@ -15,12 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use self::changes::known_settings;
@@ -28,6 +29,7 @@ pub use self::containers::Fault;
 pub use self::departures::Departure;
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
+pub(super) use self::pods::read_pod;
 use self::surplus::surplus;
 pub use self::surplus::{Surplus, SurplusKind};
 pub use self::volumes::ServerVolume;
@@ -36,6 +38,7 @@ use super::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION, ense
 use super::certificates::{self, CertificateSource, Certificates};
 use super::endpoints::Reach;
 use super::error::{Called, ReconcileError};
+use super::migration::{self, OldEnsemble};
 use super::observers::ObserverGroup;
 use super::validate::{VOTER_ID_MAX, ValidatedEnsemble};
 use crate::crd::ZkEnsemble;
@@ -60,6 +63,8 @@ pub struct Observed {
     pub observers: BTreeMap<String, ObserverPods>,
     /// The server whose files are backed up, and the agent beside it.
     pub backup: BackupPod,
+    /// The ensemble that this one is or was migrated from.
+    pub old: OldEnsemble,
     /// Certificates, where there is TLS.
     pub certificates: Option<Certificates>,
     /// How the Services are reached that are there, by name.
@@ -165,8 +170,7 @@ pub async fn cluster<M: Members>(
     )?;
     let mut found = Found::default();
     let (others_of_tls, certificates) = secrets;
-    let others = others.into_iter().chain(others_of_tls);
-    for (what, metadata) in others {
+    for (what, metadata) in others.into_iter().chain(others_of_tls) {
         found.note(what, metadata, ensemble);
     }
     let set_of = |name: &str| {
@@ -203,7 +207,8 @@ pub async fn cluster<M: Members>(
             .and_then(containers::end_of_agent),
         report: None,
     };
-    let surplus = surplus(ensemble, &sets, &services, &budgets, &policies);
+    let mut surplus = surplus(ensemble, &sets, &services, &budgets, &policies);
+    let old = old_ensemble(client, members, ensemble, &mut found, &mut surplus).await?;
     let mut observed = Observed {
         voter_set,
         voters,
@@ -211,6 +216,7 @@ pub async fn cluster<M: Members>(
         leaving_claims: volumes.leaving,
         observers,
         backup,
+        old,
         certificates,
         services: services.iter().filter_map(Reach::of).collect(),
         surplus,
@@ -220,6 +226,45 @@ pub async fn cluster<M: Members>(
     };
     hear(client, members, &mut observed).await?;
     Ok(observed)
+}
+
+/// Reads the ensemble that this one is or was migrated from, and notes the EndpointSlices for its Services.
+async fn old_ensemble<M: Members>(
+    client: &Client,
+    members: &M,
+    ensemble: &ValidatedEnsemble,
+    found: &mut Found,
+    surplus: &mut Vec<Surplus>,
+) -> Result<OldEnsemble, ReconcileError> {
+    let Some(spec) = &ensemble.migration else {
+        return Ok(OldEnsemble::default());
+    };
+    // Kubernetes copies the labels of the ensemble's own Services to their slices.
+    let mut slices = list::<EndpointSlice>(client, ensemble, "list the EndpointSlices").await?;
+    slices.retain(|slice| is_ours(&slice.metadata, ensemble));
+    let old = Box::pin(migration::observe(
+        client,
+        members,
+        (ensemble, spec),
+        &slices,
+    ))
+    .await?;
+    let services = old.services.iter();
+    let wanted = services.map(|service| migration::slice_name(ensemble, &service.name));
+    let wanted: Vec<String> = wanted.collect();
+    for slice in slices {
+        let (what, metadata) = (
+            format!("EndpointSlice {}", slice.name_any()),
+            slice.metadata,
+        );
+        surplus.extend(Surplus::unless_wanted(
+            SurplusKind::EndpointSlice,
+            &metadata,
+            &wanted,
+        ));
+        found.note(what, Some(metadata), ensemble);
+    }
+    Ok(old)
 }
 
 /// Adds what nodes, servers and the agent of the backup say.
@@ -524,7 +569,7 @@ async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, M
         let ip = server.ip?;
         Some(async move {
             match members.ask(ip).await {
-                Ok(report) if report.server_id == id => Some((id, report)),
+                Ok(report) if report.own_id() == id => Some((id, report)),
                 Ok(report) => {
                     tracing::warn!(pod = %server.pod, id = report.server_id, "the server has the id of another pod");
                     None

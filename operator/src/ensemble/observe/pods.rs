@@ -75,7 +75,7 @@ pub(super) fn pods_of(
     pods.iter().filter_map(read).collect()
 }
 
-fn read_pod(pod: &Pod) -> Option<ServerPod> {
+pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
     let metadata = &pod.metadata;
     let status = pod.status.as_ref();
     let conditions = status

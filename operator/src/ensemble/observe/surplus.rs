@@ -32,6 +32,21 @@ pub enum SurplusKind {
     PodDisruptionBudget,
     /// Around all servers.
     NetworkPolicy,
+    /// For a Service of the ensemble that this one was migrated from.
+    EndpointSlice,
+}
+
+impl Surplus {
+    /// An object of the ensemble, if it has none of these names and is not being deleted.
+    pub(super) fn unless_wanted(
+        kind: SurplusKind,
+        metadata: &ObjectMeta,
+        wanted: &[String],
+    ) -> Option<Self> {
+        let (name, uid) = (metadata.name.clone()?, metadata.uid.clone()?);
+        let goes = metadata.deletion_timestamp.is_none() && !wanted.contains(&name);
+        goes.then_some(Self { kind, name, uid })
+    }
 }
 
 /// What is there of the ensemble and not wanted: of zones without observers and listeners that went, budgets that would pin a
@@ -48,11 +63,7 @@ pub(super) fn surplus(
         .map(|group| ensemble.observer_set_name(&group.zone))
         .collect();
     let to_go = |kind, metadata: &ObjectMeta, wanted: &[String]| {
-        let (name, uid) = (metadata.name.clone()?, metadata.uid.clone()?);
-        let goes = is_ours(metadata, ensemble)
-            && metadata.deletion_timestamp.is_none()
-            && !wanted.contains(&name);
-        goes.then_some(Surplus { kind, name, uid })
+        Surplus::unless_wanted(kind, metadata, wanted).filter(|_| is_ours(metadata, ensemble))
     };
     let mut wanted = zones;
     wanted.push(ensemble.voter_set_name());

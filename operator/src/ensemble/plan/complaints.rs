@@ -22,6 +22,7 @@ use crate::ensemble::zones::Zones;
 use crate::fixtures::{
     backup, defaults, ensemble, healthy, issuer, listener, now, tls, valid, voter,
 };
+use crate::members::ConfigVersion;
 use crate::members::{History, Learner};
 
 /// The additions to pods, to be changed.
@@ -201,6 +202,7 @@ fn no_volume_may_be_deleted() {
         .filter_map(|rule| rule.split_once("resources: ")?.1.lines().next())
         .collect();
     let expected = [
+        "[endpointslices]",
         "[networkpolicies]",
         "[pods]",
         "[poddisruptionbudgets]",
@@ -571,6 +573,8 @@ fn every_field_of_the_spec_has_an_effect() {
         backup: _,
         // It changes how an ensemble begins: see the tests in build/backup.rs.
         bootstrap: _,
+        // See the tests in plan/migration.rs.
+        migration: _,
         updates: _,
         network_policy: None,
         config: _,

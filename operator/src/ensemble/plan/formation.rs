@@ -1,7 +1,7 @@
 //! How an ensemble begins: empty servers have no vote until they are told that nothing can have been
 //! lost, and they are told so once only.
 
-use super::{Place, Quorum, Step};
+use super::{Place, Quorum, Step, migration};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{History, MemberReport};
@@ -43,12 +43,14 @@ pub(super) fn plan(
     }
 }
 
-/// The ensemble as it is once somebody leads: its beginning is over, and its pods need nothing any more that they began
+/// The ensemble as it is once somebody leads, or its migration is finished: its beginning is over, and its pods need nothing any more that they began
 /// with.
 pub(super) fn begun(ensemble: &ValidatedEnsemble, observed: &Observed) -> ValidatedEnsemble {
     let mut ensemble = ensemble.clone();
-    let leads = Quorum::read(&ensemble, observed).leader.is_some();
-    ensemble.formation.complete |= leads;
+    ensemble.formation.complete |= match ensemble.migration {
+        Some(_) => migration::is_finished(observed),
+        None => Quorum::read(&ensemble, observed).leader.is_some(),
+    };
     ensemble
 }
 

@@ -7,11 +7,13 @@
 //!
 //! `settings.rs` looks at what servers take while they run. `replace.rs` says who is to vote while a voter is lost.
 //! `recovery.rs` continues from one server where no quorum has data any more, if a person asks for it.
+//! `migration.rs` takes the place of all of them while the votes of a running ensemble move to this one.
 
 mod backup;
 mod conditions;
 mod data;
 mod formation;
+mod migration;
 mod observers;
 mod quorum;
 mod recovery;
@@ -20,9 +22,9 @@ mod rollout;
 mod safety;
 mod scale;
 mod settings;
+mod step;
 mod volumes;
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
@@ -34,6 +36,7 @@ pub use quorum::Quorum;
 pub(crate) use rollout::Rollout;
 pub(crate) use scale::Scaling;
 pub(crate) use settings::Settings;
+pub use step::{Place, RestartReason, Step};
 pub(crate) use volumes::Growth;
 
 use super::build::{self, Claims, Servers, Stamps};
@@ -41,9 +44,7 @@ use super::certificates;
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;
-use crate::crd::{Formation, MemberState, Operation, Recovery};
-use crate::members::ConfigVersion;
-use crate::quantity::Size;
+use crate::crd::{Formation, MemberState, MigrationStatus, Operation, Recovery};
 
 /// How long every voter must have been ready before the next one may go: a server that dies soon
 /// after its start must be seen dying first.
@@ -77,6 +78,8 @@ pub struct Plan {
     pub formation: Formation,
     /// What became of requests to recover, to be recorded likewise.
     pub recovery: Option<Recovery>,
+    /// How far the migration is, to be recorded likewise.
+    pub migration: Option<MigrationStatus>,
     /// Number of pods of voters.
     pub slots: u8,
     /// What the StatefulSet of the voters says about their volumes.
@@ -93,235 +96,16 @@ pub struct Plan {
     pub look_again: Duration,
 }
 
-/// A server that can be asked something.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
-    /// Id of the server.
-    pub server_id: u8,
-    /// Name of its pod.
-    pub pod: String,
-    /// Address of the pod.
-    pub ip: IpAddr,
-    /// The life of the process that was seen.
-    pub life: String,
-}
-
-/// A step that cannot be taken back, or that could cost something at the wrong moment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Tell these empty servers that their ensemble begins now.
-    Form {
-        /// Whom.
-        servers: Vec<Place>,
-        /// Whether they begin with data that was restored for them.
-        restored: bool,
-    },
-    /// Delete this very pod, so that it comes back from the new template.
-    Restart {
-        /// Id of the server.
-        server_id: u8,
-        /// Name of the pod.
-        pod: String,
-        /// Uid of the pod; another one of that name stays.
-        uid: String,
-        /// Why, for the log, the event and the metric.
-        why: RestartReason,
-        /// What is otherwise in the new spec, as far as it can be told.
-        changes: Vec<String>,
-    },
-    /// Give a server a vote.
-    AddVoter {
-        /// Where it is asked for.
-        via: Place,
-        /// The config that is changed, and no other.
-        from: ConfigVersion,
-        /// Id of the server.
-        server_id: u8,
-        /// Name of its pod.
-        pod: String,
-    },
-    /// Give a server the vote of another one, in one change.
-    ReplaceVoter {
-        /// Where it is asked for.
-        via: Place,
-        /// The config that is changed, and no other.
-        from: ConfigVersion,
-        /// Id of the server that gets the vote.
-        joining: u8,
-        /// Id of the one that loses it.
-        leaving: u8,
-        /// Names of their pods.
-        pods: [String; 2],
-    },
-    /// Take a server out of the members.
-    RemoveVoter {
-        /// Where it is asked for.
-        via: Place,
-        /// The config that is changed, and no other.
-        from: ConfigVersion,
-        /// Id of the server.
-        server_id: u8,
-        /// Name of its pod.
-        pod: String,
-    },
-    /// Ask for a larger volume.
-    GrowVolume {
-        /// Name of the claim.
-        claim: String,
-        /// Version of the claim; one that has changed stays.
-        version: String,
-        /// Name of the pod.
-        pod: String,
-        /// The size.
-        size: Size,
-    },
-    /// Delete the StatefulSet of the voters and leave its pods, so that it is made anew.
-    RecreateSet {
-        /// Its name.
-        name: String,
-        /// Its uid; another one of that name stays.
-        uid: String,
-        /// Its version; one that has changed stays.
-        version: String,
-    },
-}
-
-impl Step {
-    /// The reason as a constant, for conditions, events and metrics.
-    pub fn reason(&self) -> &'static str {
-        match self {
-            Self::Form { .. } => "Forming",
-            Self::Restart { why, .. } => why.as_str(),
-            Self::AddVoter { .. } => "AddingVoter",
-            Self::ReplaceVoter { .. } => "ReplacingVoter",
-            Self::RemoveVoter { .. } => "RemovingVoter",
-            Self::GrowVolume { .. } => "GrowingVolume",
-            Self::RecreateSet { .. } => "RecreatingStatefulSet",
-        }
-    }
-
-    /// The pod that it is about; `None`: about several, or none.
-    pub fn pod(&self) -> Option<&str> {
-        match self {
-            Self::Restart { pod, .. }
-            | Self::AddVoter { pod, .. }
-            | Self::RemoveVoter { pod, .. }
-            | Self::GrowVolume { pod, .. }
-            | Self::ReplaceVoter { pods: [pod, _], .. } => Some(pod),
-            Self::Form { .. } | Self::RecreateSet { .. } => None,
-        }
-    }
-
-    /// The same with another reason, if it is a restart.
-    fn restarting_for(mut self, reason: RestartReason) -> Self {
-        if let Self::Restart { why, .. } = &mut self {
-            *why = reason;
-        }
-        self
-    }
-
-    /// A sentence for people.
-    pub fn text(&self) -> String {
-        match self {
-            Self::Form { servers, restored } => {
-                let pods: Vec<&str> = servers.iter().map(|place| place.pod.as_str()).collect();
-                let with = match restored {
-                    true => "the restored backup",
-                    false => "empty volumes",
-                };
-                format!(
-                    "bootstrapping the ensemble: {} may vote with {with}",
-                    pods.join(", ")
-                )
-            }
-            Self::Restart {
-                pod,
-                why: RestartReason::VolumePending,
-                ..
-            } => format!("restarting {pod}, so that the file system on its volume can grow"),
-            Self::Restart {
-                pod,
-                why: RestartReason::Recovering,
-                ..
-            } => format!(
-                "restarting {pod}, so that it continues with the members after the recovery"
-            ),
-            Self::Restart {
-                pod,
-                why: RestartReason::Restored,
-                ..
-            } => format!("restarting {pod} without access to the backup that it has restored"),
-            Self::Restart { pod, changes, .. } if changes.is_empty() => {
-                format!("restarting {pod} with the new spec")
-            }
-            Self::Restart { pod, changes, .. } => {
-                format!("restarting {pod} with the new spec: {}", changes.join(", "))
-            }
-            Self::AddVoter { pod, .. } => format!("making {pod} a voter"),
-            Self::ReplaceVoter {
-                pods: [joining, leaving],
-                ..
-            } => format!("making {joining} a voter in place of {leaving}"),
-            Self::RemoveVoter { pod, .. } => format!("removing {pod} from the voters"),
-            Self::GrowVolume { pod, size, .. } => {
-                format!("growing the volume of {pod} to {size}")
-            }
-            Self::RecreateSet { name, .. } => {
-                format!(
-                    "recreating StatefulSet {name} with the new volume size; its pods keep running"
-                )
-            }
-        }
-    }
-}
-
-/// Why a server is restarted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestartReason {
-    /// It takes no part and its template is outdated.
-    OutdatedAndAbsent,
-    /// It takes part and does not become ready, and its template is outdated.
-    OutdatedAndUnready,
-    /// It has no vote and its template is outdated.
-    OutdatedWithoutVote,
-    /// It observes and its template is outdated.
-    OutdatedObserver,
-    /// It follows and its template is outdated.
-    OutdatedFollower,
-    /// It leads, it alone is left and its template is outdated.
-    OutdatedLeader,
-    /// The file system on its volume does not grow in use.
-    VolumePending,
-    /// It runs by a config from before a recovery.
-    Recovering,
-    /// It still has access to the backup that the ensemble began with.
-    Restored,
-}
-
-impl RestartReason {
-    /// The reason as a constant, for conditions, events and metrics.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::OutdatedAndAbsent => "OutdatedAndAbsent",
-            Self::OutdatedAndUnready => "OutdatedAndUnready",
-            Self::OutdatedWithoutVote => "OutdatedWithoutVote",
-            Self::OutdatedObserver => "OutdatedObserver",
-            Self::OutdatedFollower => "OutdatedFollower",
-            Self::OutdatedLeader => "OutdatedLeader",
-            Self::VolumePending => "VolumePending",
-            Self::Recovering => "Recovering",
-            Self::Restored => "Restored",
-        }
-    }
-}
-
 /// Concludes what the observation means and what to do next.
 pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let ensemble = &formation::begun(ensemble, observed);
+    if let Some(spec) = ensemble.migrating() {
+        return migration::plan(ensemble, spec, observed, now);
+    }
     let stamps = settings::stamps(ensemble, observed);
     let template = |servers: Servers<'_>| build::template_fingerprint(ensemble, servers, &stamps);
     let plan = plan_towards(ensemble, &template, observed, now);
-    Plan { stamps, ..plan }
+    migration::keep_stopped(ensemble, observed, Plan { stamps, ..plan })
 }
 
 /// The same, for pods of the templates with these fingerprints.
@@ -385,8 +169,8 @@ fn plan_towards(
     };
     let conditions = facts.verdicts(step.as_ref());
     let rests = conditions::at_rest(&conditions);
-    let look_again = pace(step.as_ref(), rests && backup::is_well(&conditions));
     Plan {
+        look_again: pace(step.as_ref(), rests && backup::is_well(&conditions)),
         operation: facts.operation(step.as_ref()),
         conditions,
         leader: quorum.leader,
@@ -395,13 +179,13 @@ fn plan_towards(
             complete: forming == Forming::Complete,
         },
         recovery: recovery.record,
+        migration: None,
         members: quorum.members,
         slots: scale.slots,
         claims: volumes.claims,
         stamps: Stamps::default(),
         rests: rests && step.is_none(),
         step,
-        look_again,
     }
 }
 

@@ -20,7 +20,12 @@ fn conclusion(plan: &Plan) -> String {
             format!("{} {}", pods.join(" "), step.reason())
         }
         Some(Step::GrowVolume { pod, .. }) => format!("{pod} GrowingVolume"),
-        Some(step @ Step::RecreateSet { .. }) => step.reason().to_owned(),
+        Some(
+            step @ (Step::RecreateSet { .. }
+            | Step::ScaleOldSet { .. }
+            | Step::MoveVote { .. }
+            | Step::FinishMigration { .. }),
+        ) => step.reason().to_owned(),
         Some(step @ Step::Form { servers, .. }) => format!("{} {}", servers.len(), step.reason()),
         None => reason(plan, PROGRESSING).to_owned(),
     }

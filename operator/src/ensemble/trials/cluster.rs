@@ -342,6 +342,7 @@ impl Cluster {
             history: History::Whole,
             zxid_logged: "0x1".to_owned(),
             restored: None,
+            migration: None,
             config: ReportedConfig::default(),
             settings: None,
             learners: Vec::new(),

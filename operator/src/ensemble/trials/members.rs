@@ -1,13 +1,13 @@
 //! The way of one operator to the made-up servers.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::cluster::Cluster;
 use super::{World, clock};
 use crate::members::{
-    BackupReport, Beginning, Change, ConfigVersion, Credential, MemberReport, Members, Silence,
-    Undone,
+    BackupReport, Beginning, Change, ConfigVersion, Credential, MemberReport, Members, OldReport,
+    Silence, Undone, VoteRequest,
 };
 
 /// What is told of an operator that a server does not know.
@@ -74,6 +74,14 @@ impl Members for Reach {
             archived_at: Some(clock()),
             ..BackupReport::default()
         })
+    }
+
+    async fn ask_old(&self, _: SocketAddr) -> Result<OldReport, Silence> {
+        Err(down())
+    }
+
+    async fn move_vote(&self, _: IpAddr, _: &Credential, _: VoteRequest<'_>) -> Result<(), Undone> {
+        Err(down().into())
     }
 
     async fn reconfigure(

@@ -123,7 +123,7 @@ fn the_files_of_another_server_are_only_read() {
     from["volume"] = json!({"claimName": "data-zookeeper-0", "path": "data"});
     from["at"] = json!("2026-03-01T12:00:00+01:00");
     let from_backup: FromBackup = serde_json::from_value(from).unwrap();
-    object.spec.bootstrap = Some(Bootstrap { from_backup });
+    object.spec.bootstrap = Some(Bootstrap::from(from_backup));
     let ensemble = validate(&object, &defaults()).unwrap().unwrap();
     let set = json!(built(&ensemble).voters);
     let pod = &set["spec"]["template"]["spec"];

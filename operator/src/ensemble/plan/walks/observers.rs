@@ -197,6 +197,7 @@ fn server(id: u8, base: u8, pod: &Pod, leader: Option<u8>, broken: &[u32]) -> Se
             history: History::Whole,
             zxid_logged: "0x1".to_owned(),
             restored: None,
+            migration: None,
             config: ReportedConfig::default(),
             settings: None,
             learners: Vec::new(),

@@ -197,6 +197,7 @@ impl Servers {
                 .restored
                 .as_ref()
                 .and_then(|log| Some(format!("{:#x}", log.last()?.zxid()))),
+            migration: None,
             config: ReportedConfig {
                 version: disk.known.version,
                 voters: disk.known.voters.clone(),

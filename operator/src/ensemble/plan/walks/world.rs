@@ -417,6 +417,9 @@ impl World {
                     set.version += 1;
                 }
             }
+            Step::ScaleOldSet { .. } | Step::MoveVote { .. } | Step::FinishMigration { .. } => {
+                panic!("nothing is migrated here: {step:?}")
+            }
             Step::Form { servers, restored } => {
                 for place in servers {
                     self.servers.form(place.server_id, &place.life, *restored);

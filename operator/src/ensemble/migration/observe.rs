@@ -1,0 +1,131 @@
+//! What is there of the old ensemble.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use futures::future::try_join_all;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Api, ListParams};
+use kube::{Client, ResourceExt};
+
+use super::MigrationSpec;
+use super::services::{OldService, old_services};
+use crate::crd::MIGRATE_TO_ANNOTATION;
+use crate::ensemble::build::ENSEMBLE_LABEL;
+use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::observe::read_pod;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::{Members, OldReport};
+
+/// What was found of the old ensemble.
+#[derive(Clone, Debug, Default)]
+pub struct OldEnsemble {
+    /// Its StatefulSet.
+    pub set: Option<OldSet>,
+    /// Its pods by server id.
+    pub pods: BTreeMap<u8, OldPod>,
+    /// The Services that lead, or led, to its pods.
+    pub services: Vec<OldService>,
+}
+
+/// The StatefulSet of the old ensemble.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OldSet {
+    /// Its version; one that has changed is not scaled.
+    pub version: String,
+    /// Its `serviceName`.
+    pub service: String,
+    /// Ids of the servers that it is to run.
+    pub ids: BTreeSet<u8>,
+    /// Whether somebody who may change it has given it to this ensemble.
+    pub is_given: bool,
+    /// Whether it is of a `ZkEnsemble`, whose operator would undo each change.
+    pub is_of_operator: bool,
+    /// Whether a pod that it no longer runs loses its volume.
+    pub deletes_volumes: bool,
+}
+
+/// A pod of the old ensemble.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OldPod {
+    /// Since when it is ready; `None` while it is not, or is being deleted.
+    pub ready_since: Option<Timestamp>,
+    /// What its server says; `None` when it did not answer.
+    pub report: Option<OldReport>,
+}
+
+/// Reads it. `slices` are the ensemble's own.
+pub(in crate::ensemble) async fn observe<M: Members>(
+    client: &Client,
+    members: &M,
+    (ensemble, spec): (&ValidatedEnsemble, &MigrationSpec),
+    slices: &[EndpointSlice],
+) -> Result<OldEnsemble, ReconcileError> {
+    let namespace = &ensemble.namespace;
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
+    // Before the pods: a pod that is missing afterwards was not made by this version of the set.
+    let set = sets.get_opt(&spec.set).await;
+    let set = set.called("get the old StatefulSet")?;
+    let services: Api<Service> = Api::namespaced(client.clone(), namespace);
+    let services = services.list(&ListParams::default()).await;
+    let services = services.called("list the old Services")?.items;
+    let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
+    let look = async |id: u8| -> Result<_, ReconcileError> {
+        let pod = pods.get_opt(&spec.pod_of(id)).await;
+        let Some(pod) = pod.called("get an old pod")? else {
+            return Ok(None);
+        };
+        Ok(Some((id, old_pod(members, &pod, spec).await)))
+    };
+    let pods = try_join_all(ensemble.founders().voters.into_iter().map(look)).await?;
+    let found = set.as_ref().map(|set| old_set(set, ensemble));
+    let may_serve =
+        found.as_ref().is_some_and(|set| set.is_given) || ensemble.migrating().is_some();
+    let template = set.as_ref().filter(|_| may_serve);
+    let template = template.and_then(|set| Some(&set.spec.as_ref()?.template));
+    Ok(OldEnsemble {
+        set: found,
+        pods: pods.into_iter().flatten().collect(),
+        services: old_services(ensemble, spec, template, &services, slices),
+    })
+}
+
+async fn old_pod<M: Members>(members: &M, pod: &Pod, spec: &MigrationSpec) -> OldPod {
+    let Some(pod) = read_pod(pod).filter(|pod| !pod.terminating) else {
+        return OldPod::default();
+    };
+    let mut report = None;
+    if let Some(ip) = pod.ip {
+        match members.ask_old(SocketAddr::new(ip, spec.client_port)).await {
+            Ok(said) => report = Some(said),
+            Err(silence) => {
+                tracing::debug!(pod = %pod.pod, %silence, "the old server does not answer");
+            }
+        }
+    }
+    OldPod {
+        ready_since: pod.ready_since,
+        report,
+    }
+}
+
+fn old_set(set: &StatefulSet, ensemble: &ValidatedEnsemble) -> OldSet {
+    let spec = set.spec.clone().unwrap_or_default();
+    let start = spec.ordinals.and_then(|o| o.start).unwrap_or(0);
+    let ordinals = start..start.saturating_add(spec.replicas.unwrap_or(1));
+    let ids = ordinals.take(u8::MAX.into());
+    let ids = ids.map(|ordinal| u8::try_from(ordinal.saturating_add(1)).unwrap_or(u8::MAX));
+    let retention = spec.persistent_volume_claim_retention_policy;
+    let when_scaled = retention.and_then(|policy| policy.when_scaled);
+    OldSet {
+        version: set.resource_version().unwrap_or_default(),
+        service: spec.service_name.unwrap_or_default(),
+        ids: ids.collect(),
+        is_given: set.annotations().get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name),
+        is_of_operator: set.labels().contains_key(ENSEMBLE_LABEL),
+        deletes_volumes: when_scaled.as_deref() == Some("Delete"),
+    }
+}

@@ -1,0 +1,88 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::ensemble::migration::OldPod;
+use crate::fixtures::{healthy, valid_from_ensemble};
+
+fn service(name: &str, spec: &Value) -> Service {
+    serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap()
+}
+
+fn template() -> PodTemplateSpec {
+    let ports = json!([{"name": "zk", "containerPort": 2181}]);
+    serde_json::from_value(json!({
+        "metadata": {"labels": {"app": "zookeeper", "tier": "data"}},
+        "spec": {"containers": [{"name": "zookeeper", "ports": ports}]},
+    }))
+    .unwrap()
+}
+
+fn services() -> Vec<Service> {
+    let selector = json!({"app": "zookeeper"});
+    let client = json!({"name": "tcp", "port": 12181, "targetPort": "zk"});
+    let (metrics, follower) = (json!({"port": 7000}), json!({"name": "f", "port": 2888}));
+    vec![
+        service(
+            "client",
+            &json!({"selector": selector, "ports": [client, metrics]}),
+        ),
+        service(
+            "metrics",
+            &json!({"selector": selector, "ports": [metrics]}),
+        ),
+        service(
+            "other",
+            &json!({"selector": {"app": "kafka"}, "ports": [client]}),
+        ),
+        service("by-hand", &json!({"ports": [client]})),
+        service(
+            "headless",
+            &json!({"selector": selector, "clusterIP": "None", "publishNotReadyAddresses": true,
+                    "ports": [follower]}),
+        ),
+    ]
+}
+
+/// Each slice as its Service, its ports and its endpoints.
+fn shown(slices: &[EndpointSlice]) -> Vec<String> {
+    let of = |slice: &EndpointSlice| {
+        let ports = slice.ports.iter().flatten();
+        let ports = ports.map(|p| format!("{}={}", p.name.clone().unwrap(), p.port.unwrap()));
+        let endpoints = slice.endpoints.iter().map(|e| {
+            let ready = e.conditions.as_ref().unwrap().ready.unwrap();
+            format!("{}={}/{ready}", e.hostname.clone().unwrap(), e.addresses[0])
+        });
+        let words: Vec<String> = ports.chain(endpoints).collect();
+        format!("{} {}", slice.labels()[SERVICE_LABEL], words.join(" "))
+    };
+    slices.iter().map(of).collect()
+}
+
+#[test]
+fn old_services_lead_to_a_new_server_once_its_old_pod_is_gone() {
+    let ensemble = valid_from_ensemble(3);
+    let spec = ensemble.migration.as_ref().unwrap();
+    let mut observed = healthy(&ensemble, 1).unready(3, 1);
+    observed.old.services = old_services(&ensemble, spec, Some(&template()), &services(), &[]);
+    observed.old.pods = (1..=3).map(|id| (id, OldPod::default())).collect();
+    let record = MigrationStatus {
+        moved: vec![3],
+        ..MigrationStatus::default()
+    };
+    assert_eq!(endpoint_slices(&ensemble, &observed, Some(&record)), []);
+
+    observed.old.pods.remove(&3);
+    let slices = endpoint_slices(&ensemble, &observed, Some(&record));
+    let expected = [
+        "client tcp=2181 zookeeper-2=10.244.3.2/false",
+        "headless f=2888 zookeeper-2=10.244.3.2/true",
+    ];
+    assert_eq!(shown(&slices), expected);
+
+    // The old StatefulSet is deleted, and with it what the names of ports mean.
+    observed.old.services = old_services(&ensemble, spec, None, &services(), &slices);
+    assert_eq!(endpoint_slices(&ensemble, &observed, Some(&record)), slices);
+
+    let back = endpoint_slices(&ensemble, &observed, Some(&MigrationStatus::default()));
+    assert_eq!(shown(&back), ["client tcp=2181", "headless f=2888"]);
+}

@@ -1,0 +1,244 @@
+//! A migration from a running ensemble: one vote at a time moves between an old server and the new one with its id.
+//!
+//! The two must never run as voters at once. So `moved` is on record before an old server is stopped, and keeps it
+//! stopped. An id leaves `moved` only after its new server has said, for the present spec, that the old one may start.
+
+mod conditions;
+mod voters;
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::jiff::Timestamp;
+
+use self::voters::Voters;
+use super::{
+    PACE_MOVING, PACE_STEP, Plan, Quorum, RestartReason, Step, recovery, rollout, seconds_since,
+    serves, settings,
+};
+use crate::crd::{MigrationStage, MigrationState, MigrationStatus};
+use crate::ensemble::build::{self, Claims, Servers};
+use crate::ensemble::certificates;
+use crate::ensemble::migration::MigrationSpec;
+use crate::ensemble::observe::Observed;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::VoteAction;
+
+/// How long an old server that has returned may still know the address of a new one under an old name, s: the caches
+/// of CoreDNS and of Java, 30 s each. It could not follow an old leader meanwhile.
+const DNS_CACHED_S: i64 = 65;
+
+/// The next step, or what is awaited; `Ok(None)` when the stage is reached.
+type Next = Result<Option<Step>, String>;
+
+/// Whether a server runs with the addresses of the new servers.
+pub(super) fn is_finished(observed: &Observed) -> bool {
+    let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
+    reports.any(|report| report.migration.is_none() && report.config.version.0 > 0)
+}
+
+/// The plan while the migration is under way.
+pub(super) fn plan(
+    ensemble: &ValidatedEnsemble,
+    spec: &MigrationSpec,
+    observed: &Observed,
+    now: Timestamp,
+) -> Plan {
+    let stamps = settings::stamps(ensemble, observed);
+    let template = build::template_fingerprint(ensemble, Servers::Voters, &stamps);
+    let mut voters = Voters::read(ensemble, spec, observed);
+    let may_act =
+        !ensemble.suspend && certificates::usable(ensemble, observed.certificates.as_ref());
+    let next = match may_act {
+        true => next(&mut voters, &template, now),
+        false => Ok(None),
+    };
+    let record = voters.record();
+    let (conditions, operation) = conditions::of(&voters, &record, &next, now);
+    let step = next.ok().flatten();
+    let moves = step.is_some() || (may_act && voters.without_voter().is_some());
+    let set = observed.voter_set.as_ref();
+    let claim_size = set.and_then(|set| set.claim_size.as_ref());
+    Plan {
+        conditions,
+        leader: voters.leader(),
+        members: ensemble.old_members(spec, &record.peer_service),
+        formation: ensemble.formation.clone(),
+        recovery: recovery::plan(ensemble, observed, &Quorum::default()).record,
+        migration: Some(record),
+        slots: ensemble.formation.voters,
+        claims: Claims {
+            // Volumes grow afterwards.
+            size: claim_size
+                .unwrap_or(&ensemble.storage_size)
+                .quantity()
+                .clone(),
+            ..Claims::wanted(ensemble)
+        },
+        stamps,
+        step,
+        operation,
+        rests: false,
+        // Nothing tells of the old pods, and the ensemble has a voter less while one moves.
+        look_again: if moves { PACE_STEP } else { PACE_MOVING },
+    }
+}
+
+/// Afterwards: old servers that start again would elect a leader among themselves, with outdated data.
+pub(super) fn keep_stopped(ensemble: &ValidatedEnsemble, observed: &Observed, plan: Plan) -> Plan {
+    let Some(spec) = &ensemble.migration else {
+        return plan;
+    };
+    let set = observed.old.set.as_ref();
+    let set = set.filter(|set| set.is_given && !set.ids.is_empty() && !ensemble.suspend);
+    let stop = set.map(|set| Step::ScaleOldSet {
+        name: spec.set.clone(),
+        version: set.version.clone(),
+        ids: BTreeSet::new(),
+    });
+    let services = observed.old.services.iter();
+    Plan {
+        step: stop.or(plan.step),
+        migration: Some(MigrationStatus {
+            state: MigrationState::Finished,
+            peer_service: spec.peer_service(&observed.old).unwrap_or("").to_owned(),
+            services: services.map(|service| service.name.clone()).collect(),
+            ..MigrationStatus::default()
+        }),
+        ..plan
+    }
+}
+
+fn next(voters: &mut Voters<'_>, template: &str, now: Timestamp) -> Next {
+    if let Some(step) = voters.scale().or_else(|| restart(voters, template, now)) {
+        return Ok(Some(step));
+    }
+    if let Some(id) = voters.without_voter() {
+        return settle(voters, id);
+    }
+    match voters.stage() {
+        MigrationStage::Follow if voters.moved.is_empty() => Ok(None),
+        MigrationStage::Follow => withdraw(voters, now),
+        MigrationStage::Switch | MigrationStage::Finish if voters.moved != voters.ids => {
+            stop_old(voters)
+        }
+        MigrationStage::Switch => Ok(None),
+        MigrationStage::Finish => finish(voters),
+    }
+}
+
+/// Fails with these blockers, if there are any.
+fn check(blockers: &[String]) -> Result<(), String> {
+    match blockers.is_empty() {
+        true => Ok(()),
+        false => Err(blockers.join("; ")),
+    }
+}
+
+/// Restarts a new server that runs with an old spec, where that costs no quorum.
+fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> {
+    let (ensemble, observed) = (voters.ensemble, voters.observed);
+    let set = observed.voter_set.as_ref();
+    let set = set.filter(|set| set.template_fingerprint.as_deref() == Some(template))?;
+    let revision = set.update_revision.as_ref()?;
+    let pods = || observed.voters.iter().filter(|(_, pod)| !pod.terminating);
+    let outdated = || pods().filter(|(_, pod)| pod.revision.as_ref() != Some(revision));
+    let all_serve = pods().filter(|(_, pod)| serves(pod)).count() == voters.ids.len();
+    let may_disturb = all_serve
+        && (voters.moved.is_empty() || voters.absent().is_empty())
+        && ensemble.updates.hold(now).is_none();
+    let has_no_use =
+        |id: &u8, pod| !serves(pod) && (!voters.moved.contains(id) || rollout::is_stuck(pod));
+    let absent = outdated().find(|(id, pod)| has_no_use(id, pod));
+    let serving = outdated().min_by_key(|(id, _)| voters.leader() == Some(**id));
+    let (id, pod) = absent.or(serving.filter(|_| may_disturb))?;
+    let why = match (serves(pod), voters.moved.contains(id)) {
+        (false, _) => RestartReason::OutdatedAndAbsent,
+        (true, false) => RestartReason::OutdatedWithoutVote,
+        (true, true) if voters.leader() == Some(*id) => RestartReason::OutdatedLeader,
+        (true, true) => RestartReason::OutdatedFollower,
+    };
+    Some(Step::Restart {
+        server_id: *id,
+        pod: pod.pod.clone(),
+        uid: pod.uid.clone(),
+        why,
+        changes: pod.changes.clone(),
+    })
+}
+
+/// Gives an id that nobody votes for to the new server, or back to the old one.
+fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
+    let goes_back = voters.stage() == MigrationStage::Follow && voters.may_return(id);
+    if goes_back && voters.is_released(id) {
+        voters.moved.remove(&id);
+        voters.returning = Some(id);
+        return Ok(voters.scale());
+    }
+    if goes_back {
+        return voters.ask(id, VoteAction::Release);
+    }
+    if voters.old_runs(id) {
+        return Err(format!("waiting for {} to stop", voters.spec.pod_of(id)));
+    }
+    match voters.trouble_of_new(id) {
+        Some(trouble) => Err(trouble),
+        None => voters.ask(id, VoteAction::Vote),
+    }
+}
+
+/// Stops the next old server. A StatefulSet loses pods only at either end, and the leader goes last: so no old server
+/// has to find a new leader under an old name.
+fn stop_old(voters: &mut Voters<'_>) -> Next {
+    check(&voters.blockers())?;
+    let left = &voters.ids - &voters.moved;
+    let ends = [left.last(), left.first()].into_iter().flatten();
+    let next = ends.min_by_key(|id| voters.leader() == Some(**id));
+    voters.moved.extend(next);
+    Ok(voters.scale())
+}
+
+/// Takes the vote from the next new server, so that its old one can return.
+fn withdraw(voters: &Voters<'_>, now: Timestamp) -> Next {
+    check(&[voters.obstacles(), voters.absent()].concat())?;
+    let old_ids = voters.old_ids();
+    let is_end = |id: &u8| [voters.ids.first(), voters.ids.last()].contains(&Some(id));
+    let candidates = voters.moved.iter().copied();
+    let candidates =
+        candidates.filter(|id| voters.may_return(*id) && (is_end(id) || !old_ids.is_empty()));
+    let next = candidates.min_by_key(|id| voters.leader() == Some(*id));
+    let id = next.ok_or("no old server can be started")?;
+    let is_young = |since: Timestamp| seconds_since(since, now) < DNS_CACHED_S;
+    let mut old = voters.observed.old.pods.values();
+    if voters.leader() == Some(id) && old.any(|pod| pod.ready_since.is_none_or(is_young)) {
+        return Err(format!(
+            "waiting until the old servers have been ready for {DNS_CACHED_S} s, so that DNS caches have their \
+             addresses"
+        ));
+    }
+    voters.ask(id, VoteAction::Withdraw)
+}
+
+/// Gives the members the addresses of the new servers.
+fn finish(voters: &mut Voters<'_>) -> Next {
+    check(&voters.absent())?;
+    let leader = voters.leader().ok_or("waiting for a leader")?;
+    let (via, report) = voters.place(leader)?;
+    let id_of = |line: &String| {
+        line.strip_prefix("server.")?
+            .split_once('=')?
+            .0
+            .parse()
+            .ok()
+    };
+    let members = report.config.members.iter().filter_map(id_of);
+    let step = Step::FinishMigration {
+        via,
+        from: report.config.version,
+        leaving: members.filter(|id| !voters.ids.contains(id)).collect(),
+    };
+    voters.is_finishing = true;
+    Ok(Some(step))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,166 @@
+//! The conditions of an ensemble while it is migrated.
+
+use k8s_openapi::jiff::Timestamp;
+
+use super::Next;
+use super::voters::Voters;
+use crate::crd::{
+    MigrationStage, MigrationState, MigrationStatus, Operation, condition_type, operation_type,
+};
+use crate::ensemble::certificates;
+use crate::ensemble::plan::{START_GRACE_S, Truth, Verdict, seconds_since, serves};
+
+/// All conditions, and the operation.
+pub(super) fn of(
+    voters: &Voters<'_>,
+    record: &MigrationStatus,
+    next: &Next,
+    now: Timestamp,
+) -> (Vec<Verdict>, Option<Operation>) {
+    let progressing = progressing(voters, record, next);
+    // As in a bootstrap, the new servers have no quorum of their own, and alerts must not count them as if they had.
+    let operation = (record.state != MigrationState::Switched).then(|| Operation {
+        kind: operation_type::FORMING.to_owned(),
+        step: progressing.message.clone(),
+        started_at: None,
+    });
+    let zones = "the zones are not compared before the migration is finished";
+    let always = [
+        ready(voters, record, &progressing),
+        quorum_available(voters),
+        progressing,
+        degraded(voters, now),
+        disruption_safe(voters),
+        Verdict::new(
+            condition_type::ZONE_FAULT_TOLERANT,
+            Truth::Unknown,
+            "Migrating",
+            zones,
+        ),
+    ];
+    let seen = voters.observed.certificates.as_ref();
+    let certificates = certificates::verdict(voters.ensemble, seen, now);
+    (always.into_iter().chain(certificates).collect(), operation)
+}
+
+/// What is wrong with the new servers.
+fn troubles(voters: &Voters<'_>) -> Vec<String> {
+    let ids = voters.ids.iter();
+    ids.filter_map(|id| voters.trouble_of_new(*id)).collect()
+}
+
+fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Verdict) -> Verdict {
+    let verdict = |truth, reason, message: String| {
+        Verdict::new(condition_type::READY, truth, reason, message)
+    };
+    let troubles = troubles(voters);
+    let mut pods = voters.observed.voters.values();
+    if progressing.truth == Truth::True {
+        verdict(
+            Truth::False,
+            record.state.as_str(),
+            progressing.message.clone(),
+        )
+    } else if !troubles.is_empty() {
+        verdict(Truth::False, "VotersNotServing", troubles.join("; "))
+    } else if let Some(pod) = pods.find(|pod| pod.ready_since.is_none()) {
+        let message = format!("waiting for the readiness probe of {}", pod.pod);
+        verdict(Truth::False, "VotersNotReady", message)
+    } else {
+        verdict(Truth::True, progressing.reason, progressing.message.clone())
+    }
+}
+
+fn quorum_available(voters: &Voters<'_>) -> Verdict {
+    let kind = condition_type::QUORUM_AVAILABLE;
+    let Some(id) = voters.leader() else {
+        let message = format!("no server has a leader; {}", voters.absent().join("; "));
+        return Verdict::new(kind, Truth::False, "NoLeader", message);
+    };
+    let pod = match voters.new_votes(id) {
+        true => voters.ensemble.pod_of(id),
+        false => voters.spec.pod_of(id),
+    };
+    let message = format!("{pod} is the leader, with a quorum");
+    Verdict::new(kind, Truth::True, "QuorumHealthy", message)
+}
+
+fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Verdict {
+    let verdict = |truth, reason, message: String| {
+        Verdict::new(condition_type::PROGRESSING, truth, reason, message)
+    };
+    let (name, set, reason) = (
+        &voters.ensemble.name,
+        &voters.spec.set,
+        record.state.as_str(),
+    );
+    match (next, record.state) {
+        _ if voters.ensemble.suspend => {
+            let message = "spec.suspend is set, so the operator changes nothing".to_owned();
+            verdict(Truth::False, "Suspended", message)
+        }
+        (Ok(Some(step)), _) => verdict(Truth::True, step.reason(), step.text()),
+        (Err(awaited), _) => verdict(Truth::True, reason, awaited.clone()),
+        (Ok(None), MigrationState::Following) => {
+            let message = format!(
+                "the new servers follow {set} without a vote; to switch, run kubectl quorate migrate {name}"
+            );
+            verdict(Truth::False, reason, message)
+        }
+        (Ok(None), MigrationState::Switched) => {
+            let message = format!(
+                "the new servers have all votes; run kubectl quorate migrate {name} with --finish, or with --back"
+            );
+            verdict(Truth::False, reason, message)
+        }
+        (Ok(None), _) => verdict(Truth::True, reason, voters.absent().join("; ")),
+    }
+}
+
+fn degraded(voters: &Voters<'_>, now: Timestamp) -> Verdict {
+    let verdict = |truth, reason, message: String| {
+        Verdict::new(condition_type::DEGRADED, truth, reason, message)
+    };
+    let mut ids = voters.ids.iter().copied();
+    if let Some(id) = ids.find(|id| voters.new_votes(*id) && voters.old_runs(*id)) {
+        let message = format!(
+            "{} was started although {} has its vote; pause whatever manages StatefulSet {}",
+            voters.spec.pod_of(id),
+            voters.ensemble.pod_of(id),
+            voters.spec.set
+        );
+        return verdict(Truth::True, "OldServerRunning", message);
+    }
+    let is_wanted = voters.stage() != MigrationStage::Follow || !voters.moved.is_empty();
+    let obstacles = voters.obstacles();
+    if is_wanted && !obstacles.is_empty() {
+        return verdict(Truth::True, "MigrationBlocked", obstacles.join("; "));
+    }
+    let pods = || voters.observed.voters.values();
+    if pods().any(|pod| pod.crashing) {
+        return verdict(Truth::True, "VoterCrashing", troubles(voters).join("; "));
+    }
+    let is_late = |since: Timestamp| seconds_since(since, now) > START_GRACE_S;
+    if pods().any(|pod| !serves(pod) && pod.unready_since.is_some_and(is_late)) {
+        return verdict(
+            Truth::True,
+            "VotersUnavailable",
+            troubles(voters).join("; "),
+        );
+    }
+    verdict(Truth::False, "AsExpected", "nothing is wrong".to_owned())
+}
+
+fn disruption_safe(voters: &Voters<'_>) -> Verdict {
+    let kind = condition_type::DISRUPTION_SAFE;
+    let absent = voters.absent();
+    if !voters.moved.is_empty() && voters.moved != voters.ids {
+        let message = "votes are moving, and the disruption budgets of the old and the new pods each count only some";
+        Verdict::new(kind, Truth::False, "Migrating", message)
+    } else if absent.is_empty() {
+        let message = "one voter may stop without the loss of the quorum";
+        Verdict::new(kind, Truth::True, "OneVoterMayLeave", message)
+    } else {
+        Verdict::new(kind, Truth::False, "NoVoterMayLeave", absent.join("; "))
+    }
+}

@@ -1,0 +1,388 @@
+//! Random migrations of a simulated ensemble. Stages change at any time, steps are lost or come late, and servers
+//! crash and lose their disks.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::crd::condition_type;
+use crate::ensemble::migration::{OldPod, OldSet};
+use crate::ensemble::plan::tests::verdict;
+use crate::ensemble::plan::walks::dice::Dice;
+use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};
+use crate::members::{ConfigVersion, OldReport, ReportedMigration};
+
+const SEEDS: u64 = 60;
+
+const STAGES: [MigrationStage; 2] = [MigrationStage::Follow, MigrationStage::Switch];
+
+/// The process and the disk of a new server.
+#[derive(Clone, Debug, Default)]
+struct New {
+    life: u32,
+    is_down: bool,
+    votes: bool,
+    votes_on_disk: bool,
+    generation: i64,
+    released: Option<i64>,
+}
+
+impl New {
+    fn restart(&mut self) {
+        *self = Self {
+            life: self.life + 1,
+            votes: self.votes_on_disk,
+            votes_on_disk: self.votes_on_disk,
+            ..Self::default()
+        };
+    }
+}
+
+struct World {
+    ensemble: ValidatedEnsemble,
+    set: OldSet,
+    /// The old pods, and whether each is being deleted.
+    old: BTreeMap<u8, bool>,
+    new: BTreeMap<u8, New>,
+    /// Ids under which a new server has voted since the last barrier.
+    outdated: BTreeSet<u8>,
+    leader: u8,
+    is_finished: bool,
+}
+
+impl World {
+    fn new(voters: u8, leader: u8) -> Self {
+        let ids = 1..=voters;
+        Self {
+            ensemble: valid_from_ensemble(voters.into()),
+            set: OldSet {
+                service: "zookeeper-headless".to_owned(),
+                ids: ids.clone().collect(),
+                is_given: true,
+                ..OldSet::default()
+            },
+            old: ids.clone().map(|id| (id, false)).collect(),
+            new: ids.map(|id| (id, New::default())).collect(),
+            outdated: BTreeSet::new(),
+            leader,
+            is_finished: false,
+        }
+    }
+
+    fn spec(&mut self) -> &mut MigrationSpec {
+        self.ensemble.migration.as_mut().unwrap()
+    }
+
+    fn want(&mut self, stage: MigrationStage) {
+        self.spec().stage = stage;
+        self.ensemble.generation = self.ensemble.generation.map(|n| n + 1);
+    }
+
+    fn has_voter(&self, id: u8) -> bool {
+        let new = &self.new[&id];
+        self.old.get(&id) == Some(&false) || (new.votes && new.votes_on_disk && !new.is_down)
+    }
+
+    fn absent(&self) -> usize {
+        self.new.keys().filter(|id| !self.has_voter(**id)).count()
+    }
+
+    fn observe(&self) -> Observed {
+        let mut observed = healthy(&self.ensemble, self.leader);
+        for (id, new) in &self.new {
+            let report = &mut observed.voter_mut(*id).report;
+            let said = report.as_mut().unwrap();
+            let restarts = new.votes != new.votes_on_disk;
+            said.life = new.life.to_string();
+            said.config.version = ConfigVersion(self.is_finished.into());
+            said.migration = (!self.is_finished).then(|| ReportedMigration {
+                server_id: *id,
+                votes: new.votes || restarts,
+                released: new.released,
+                problem: restarts.then(|| "it is about to restart".to_owned()),
+            });
+            report.take_if(|_| new.is_down);
+        }
+        let pod = |id: u8, stops: bool| OldPod {
+            ready_since: (!stops).then(|| seconds_ago(100)),
+            report: (!stops).then(|| OldReport {
+                mode: Some(
+                    if id == self.leader {
+                        "leader"
+                    } else {
+                        "follower"
+                    }
+                    .to_owned(),
+                ),
+                version: Some("3.9.5".to_owned()),
+            }),
+        };
+        observed.old.set = Some(self.set.clone());
+        observed.old.pods = self
+            .old
+            .iter()
+            .map(|(id, stops)| (*id, pod(*id, *stops)))
+            .collect();
+        observed
+    }
+
+    /// A look of the operator: the record is written, and the step is not taken yet.
+    fn look(&mut self) -> Plan {
+        let plan = crate::ensemble::plan::plan(&self.ensemble, &self.observe(), now());
+        self.spec().record.clone_from(&plan.migration);
+        self.ensemble.formation = plan.formation.clone();
+        plan
+    }
+
+    fn take(&mut self, step: &Step) {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "a migration has no others")]
+        match step {
+            Step::ScaleOldSet { version, ids, .. } if *version == self.set.version => {
+                self.set.version.push('+');
+                self.set.ids.clone_from(ids);
+            }
+            Step::ScaleOldSet { .. } => {}
+            Step::MoveVote {
+                server,
+                action,
+                generation,
+                ..
+            } => {
+                let id = server.server_id;
+                let new = self.new.get_mut(&id).unwrap();
+                let is_meant = new.life.to_string() == server.life && new.generation <= *generation;
+                if !is_meant || new.is_down || new.votes != new.votes_on_disk {
+                    return;
+                }
+                new.generation = *generation;
+                match action {
+                    VoteAction::Vote => (new.votes_on_disk, new.released) = (true, None),
+                    VoteAction::Withdraw => new.votes_on_disk = false,
+                    VoteAction::Release if new.votes => {}
+                    VoteAction::Release => {
+                        new.released = Some(*generation);
+                        self.outdated.remove(&id);
+                    }
+                }
+            }
+            Step::FinishMigration { .. } => self.is_finished = true,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Kubernetes and the servers go on.
+    fn pass(&mut self, dice: &mut Dice) {
+        for (id, new) in &mut self.new {
+            match (self.old.get(id), self.set.ids.contains(id)) {
+                (Some(false), false) => drop(self.old.insert(*id, true)),
+                (Some(true), _) if dice.percent(40) => drop(self.old.remove(id)),
+                (None, true) if dice.percent(40) => drop(self.old.insert(*id, false)),
+                _ => {}
+            }
+            if (new.is_down || new.votes != new.votes_on_disk) && dice.percent(40) {
+                new.restart();
+            }
+            self.outdated.extend(new.votes.then_some(*id));
+        }
+        let mut ids = self.new.keys().copied();
+        if !self.has_voter(self.leader) {
+            self.leader = ids.find(|id| self.has_voter(*id)).unwrap_or(self.leader);
+        }
+    }
+
+    fn check(&self, seed: u64) {
+        for id in self.old.keys() {
+            let new = &self.new[id];
+            assert!(
+                !new.votes && !new.votes_on_disk,
+                "seed {seed}: two voters {id}"
+            );
+            assert!(
+                !self.outdated.contains(id),
+                "seed {seed}: {id} without a barrier"
+            );
+        }
+    }
+
+    /// Goes on without faults until the migration rests in this state; returns the steps.
+    fn reach(&mut self, state: MigrationState, dice: &mut Dice) -> Vec<String> {
+        let mut steps = Vec::new();
+        for _ in 0..500 {
+            let plan = self.look();
+            if plan.step.is_none() && plan.migration.unwrap().state == state && self.absent() == 0 {
+                return steps;
+            }
+            steps.extend(plan.step.iter().map(Step::text));
+            plan.step.iter().for_each(|step| self.take(step));
+            self.pass(dice);
+        }
+        panic!("not {state:?}: {:?}", self.look().conditions);
+    }
+}
+
+#[test]
+fn votes_move_one_at_a_time_the_leader_last_and_back() {
+    let (mut world, dice) = (World::new(3, 2), &mut Dice::new(1));
+    assert_eq!(world.reach(MigrationState::Following, dice), [""; 0]);
+    world.want(MigrationStage::Switch);
+    let there = [
+        "scaling StatefulSet zookeeper to the pods zookeeper-0, zookeeper-1",
+        "giving demo-voter-2 the vote of zookeeper-2",
+        "scaling StatefulSet zookeeper to the pods zookeeper-1",
+        "giving demo-voter-0 the vote of zookeeper-0",
+        "scaling StatefulSet zookeeper to no pods",
+        "giving demo-voter-1 the vote of zookeeper-1",
+    ];
+    assert_eq!(world.reach(MigrationState::Switched, dice), there);
+    world.want(MigrationStage::Follow);
+    let back = world.reach(MigrationState::Following, dice);
+    let first = [
+        "taking the vote from demo-voter-2, for zookeeper-2",
+        "making sure through demo-voter-2 that zookeeper-2 may start with its outdated data",
+        "scaling StatefulSet zookeeper to the pods zookeeper-2",
+    ];
+    assert_eq!((&back[..3], back.len()), (&first.map(str::to_owned)[..], 9));
+}
+
+#[test]
+fn an_id_never_has_two_voters_and_every_stage_is_reached() {
+    for seed in 0..SEEDS {
+        let dice = &mut Dice::new(seed);
+        let voters = if dice.percent(70) { 3 } else { 5 };
+        let any_id = |dice: &mut Dice| u8::try_from(dice.below(voters.into())).unwrap() + 1;
+        let any_stage = |dice: &mut Dice| STAGES[usize::from(dice.percent(60))];
+        let has_faults = dice.percent(60);
+        let mut world = World::new(voters, any_id(dice));
+        let mut late: Vec<Step> = Vec::new();
+        for _ in 0..150 {
+            if dice.percent(8) {
+                world.want(any_stage(dice));
+            }
+            match world.look().step {
+                Some(step @ Step::MoveVote { .. }) if has_faults && dice.percent(30) => {
+                    late.push(step)
+                }
+                Some(step) if dice.percent(80) => world.take(&step),
+                Some(_) | None => {}
+            }
+            if !late.is_empty() && dice.percent(10) {
+                world.take(&late.remove(0));
+            }
+            if has_faults && dice.percent(5) {
+                let new = world.new.get_mut(&any_id(dice)).unwrap();
+                new.is_down = true;
+                new.votes_on_disk &= dice.percent(70);
+            }
+            if dice.percent(5) {
+                world.leader = any_id(dice);
+            }
+            world.pass(dice);
+            world.check(seed);
+            assert!(
+                has_faults || world.absent() <= 1,
+                "seed {seed}: two voters are away"
+            );
+        }
+        for (stage, state, old) in [
+            (MigrationStage::Follow, MigrationState::Following, voters),
+            (MigrationStage::Finish, MigrationState::Finished, 0),
+        ] {
+            world.want(stage);
+            world.reach(state, dice);
+            world.check(seed);
+            assert_eq!(world.old.len(), usize::from(old), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn old_servers_that_somebody_starts_are_stopped_again() {
+    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    for (stage, state) in [
+        (MigrationStage::Switch, MigrationState::Switched),
+        (MigrationStage::Finish, MigrationState::Finished),
+    ] {
+        world.want(stage);
+        world.reach(state, dice);
+        world.set.ids = (1..=3).collect();
+        let plan = world.look();
+        let is_named = verdict(&plan, condition_type::DEGRADED).reason == "OldServerRunning";
+        assert_eq!(is_named, state == MigrationState::Switched);
+        world.take(&plan.step.unwrap());
+        assert_eq!(world.set.ids, BTreeSet::new());
+    }
+}
+
+#[test]
+fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
+    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    world.want(MigrationStage::Switch);
+    world.reach(MigrationState::Switched, dice);
+    world.spec().record = None;
+    world.want(MigrationStage::Follow);
+    world.new.get_mut(&3).unwrap().is_down = true;
+    let plan = world.look();
+    assert_eq!(
+        (plan.step, plan.migration.unwrap().moved),
+        (None, vec![1, 2])
+    );
+    world.reach(MigrationState::Following, dice);
+    world.check(0);
+}
+
+#[test]
+fn there_is_no_way_back_once_the_last_reconfiguration_may_be_under_way() {
+    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    world.want(MigrationStage::Switch);
+    world.reach(MigrationState::Switched, dice);
+    for stage in [MigrationStage::Finish, MigrationStage::Follow] {
+        world.want(stage);
+        assert!(matches!(
+            world.look().step,
+            Some(Step::FinishMigration { .. })
+        ));
+    }
+}
+
+#[test]
+fn the_new_leader_keeps_its_vote_until_dns_caches_know_the_old_servers() {
+    let mut world = World::new(3, 3);
+    world.set.ids.remove(&3);
+    world.old.remove(&3);
+    let new = world.new.get_mut(&3).unwrap();
+    (new.votes, new.votes_on_disk) = (true, true);
+    for (ready_s, goes_on) in [(DNS_CACHED_S - 1, false), (DNS_CACHED_S, true)] {
+        let mut observed = world.observe();
+        observed.old.pods.get_mut(&2).unwrap().ready_since = Some(seconds_ago(ready_s));
+        let plan = crate::ensemble::plan::plan(&world.ensemble, &observed, now());
+        assert_eq!(plan.step.is_some(), goes_on);
+    }
+}
+
+#[test]
+fn nothing_is_stopped_while_something_is_in_the_way() {
+    type Change = fn(&mut World);
+    let cases: [(Change, &str); 7] = [
+        (|w| w.set.is_given = false, "quorate.dev/migrate-to=demo"),
+        (|w| w.set.deletes_volumes = true, "whenScaled to Retain"),
+        (|w| w.set.is_of_operator = true, "belongs to a ZkEnsemble"),
+        (|w| w.set.ids.extend([4, 5]), "has 5 replicas"),
+        (
+            |w| w.old.retain(|id, _| *id != 2),
+            "zookeeper-1 is not ready",
+        ),
+        (
+            |w| w.new.get_mut(&2).unwrap().is_down = true,
+            "demo-voter-1 does not answer",
+        ),
+        (|w| *w = World::new(1, 1), "with one voter"),
+    ];
+    for (change, words) in cases {
+        let mut world = World::new(3, 1);
+        change(&mut world);
+        world.want(MigrationStage::Switch);
+        let plan = world.look();
+        let said = &verdict(&plan, condition_type::PROGRESSING).message;
+        assert!(said.contains(words), "{said}");
+        assert_eq!((plan.step, plan.migration.unwrap().moved), (None, vec![]));
+    }
+}

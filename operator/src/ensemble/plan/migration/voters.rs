@@ -1,0 +1,310 @@
+//! Who has the vote of each id, and what keeps a vote from moving.
+
+use std::collections::BTreeSet;
+
+use super::Next;
+use crate::crd::{
+    MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer,
+};
+use crate::ensemble::migration::MigrationSpec;
+use crate::ensemble::observe::Observed;
+use crate::ensemble::plan::quorum::{followed, report_of};
+use crate::ensemble::plan::{Place, Step};
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
+
+/// The old and the new servers.
+pub(super) struct Voters<'a> {
+    pub(super) ensemble: &'a ValidatedEnsemble,
+    pub(super) spec: &'a MigrationSpec,
+    pub(super) observed: &'a Observed,
+    /// All ids.
+    pub(super) ids: BTreeSet<u8>,
+    /// Those for which the new server may vote.
+    pub(super) moved: BTreeSet<u8>,
+    /// The one whose old server is to start, until its StatefulSet says so.
+    pub(super) returning: Option<u8>,
+    /// Whether the last reconfiguration may have been asked for.
+    pub(super) is_finishing: bool,
+}
+
+impl<'a> Voters<'a> {
+    pub(super) fn read(
+        ensemble: &'a ValidatedEnsemble,
+        spec: &'a MigrationSpec,
+        observed: &'a Observed,
+    ) -> Self {
+        let record = spec.record.clone().unwrap_or_default();
+        let mut voters = Self {
+            ensemble,
+            spec,
+            observed,
+            ids: ensemble.founders().voters,
+            moved: BTreeSet::new(),
+            returning: None,
+            is_finishing: record.state == MigrationState::Finishing,
+        };
+        // An ensemble that was deleted and created again has no record, and its volumes have the votes.
+        let has_moved = |id: &u8| record.moved.contains(id) || voters.new_votes(*id);
+        let moved: BTreeSet<u8> = voters.ids.iter().copied().filter(has_moved).collect();
+        let is_open = |id: &u8| !moved.contains(id) && !voters.old_ids().contains(id);
+        voters.returning = record.returning.filter(is_open);
+        voters.moved = moved;
+        voters
+    }
+
+    /// How far the migration is to go.
+    pub(super) fn stage(&self) -> MigrationStage {
+        match self.is_finishing {
+            true => MigrationStage::Finish,
+            false => self.spec.stage,
+        }
+    }
+
+    fn new_report(&self, id: u8) -> Option<&ReportedMigration> {
+        report_of(self.observed, id)?.migration.as_ref()
+    }
+
+    fn old_report(&self, id: u8) -> Option<&OldReport> {
+        self.observed.old.pods.get(&id)?.report.as_ref()
+    }
+
+    pub(super) fn new_votes(&self, id: u8) -> bool {
+        self.new_report(id).is_some_and(|new| new.votes)
+    }
+
+    /// Whether the new server has made it safe for the old one to start, and takes no vote by an earlier spec.
+    pub(super) fn is_released(&self, id: u8) -> bool {
+        let released = self.new_report(id).and_then(|new| new.released);
+        released.is_some() && released == self.ensemble.generation
+    }
+
+    /// The ids that the old StatefulSet is to run.
+    pub(super) fn old_ids(&self) -> BTreeSet<u8> {
+        let set = self.observed.old.set.as_ref();
+        set.map(|set| set.ids.clone()).unwrap_or_default()
+    }
+
+    /// Whether the old server runs, or may be started at any moment.
+    pub(super) fn old_runs(&self, id: u8) -> bool {
+        self.observed.old.pods.contains_key(&id) || self.old_ids().contains(&id)
+    }
+
+    /// Whether the StatefulSet can run this old server without running one of another moved id.
+    pub(super) fn may_return(&self, id: u8) -> bool {
+        let set = self.observed.old.set.as_ref().filter(|set| set.is_given);
+        set.is_some_and(|set| {
+            let fits = set.ids.is_empty() || set.ids.iter().any(|old| old.abs_diff(id) <= 1);
+            fits && self.returning.is_none()
+        })
+    }
+
+    /// The id of the leader, old or new.
+    pub(super) fn leader(&self) -> Option<u8> {
+        let mut ids = self.ids.iter().copied();
+        let old = ids.find(|id| self.old_report(*id).is_some_and(OldReport::leads));
+        followed(self.observed).or(old)
+    }
+
+    /// A moved id whose new server answers and does not vote.
+    pub(super) fn without_voter(&self) -> Option<u8> {
+        let mut moved = self.moved.iter().copied();
+        moved.find(|id| self.new_report(*id).is_some_and(|new| !new.votes))
+    }
+
+    /// Why a new server cannot be counted on.
+    pub(super) fn trouble_of_new(&self, id: u8) -> Option<String> {
+        let pod = self.ensemble.pod_of(id);
+        let Some(report) = self.new_report(id) else {
+            let found = self.observed.voters.get(&id);
+            return Some(match found.and_then(|pod| pod.trouble.as_ref()) {
+                Some(trouble) => format!("{pod}: {trouble}"),
+                None => format!("{pod} does not answer"),
+            });
+        };
+        let problem = report.problem.as_ref()?;
+        let never_joined = report_of(self.observed, id).is_some_and(MemberReport::is_blank);
+        let remedy = match never_joined {
+            true => "; if this stays, let it reach the ports 2888 and 3888 of the old pods",
+            false => "",
+        };
+        Some(format!("{pod} cannot vote: {problem}{remedy}"))
+    }
+
+    /// Why an id has no voter that is in sync.
+    fn trouble_of_voter(&self, id: u8) -> Option<String> {
+        if self.moved.contains(&id) {
+            let waits = || format!("{} does not vote yet", self.ensemble.pod_of(id));
+            let waits = (!self.new_votes(id)).then(waits);
+            return self.trouble_of_new(id).or(waits);
+        }
+        let (pod, port) = (self.spec.pod_of(id), self.spec.client_port);
+        let found = self.observed.old.pods.get(&id);
+        let is_ready = found.is_some_and(|pod| pod.ready_since.is_some());
+        Some(match self.old_report(id) {
+            _ if !is_ready || !self.old_ids().contains(&id) => format!("{pod} is not ready"),
+            None => format!(
+                "{pod} does not answer srvr on port {port}; if this stays, let the operator reach that port"
+            ),
+            Some(report) if report.votes() => return None,
+            Some(_) => format!("{pod} is not a voter in sync with a leader"),
+        })
+    }
+
+    /// The voters that are missing, in words.
+    pub(super) fn absent(&self) -> Vec<String> {
+        let ids = self.ids.iter();
+        ids.filter_map(|id| self.trouble_of_voter(*id)).collect()
+    }
+
+    /// What only a person can put out of the way.
+    pub(super) fn obstacles(&self) -> Vec<String> {
+        let (name, namespace) = (&self.spec.set, &self.ensemble.namespace);
+        let Some(set) = &self.observed.old.set else {
+            let gone = format!("StatefulSet {name} does not exist");
+            let matters = self.moved != self.ids || self.stage() == MigrationStage::Follow;
+            return matters.then_some(gone).into_iter().collect();
+        };
+        let mut obstacles = Vec::new();
+        if self.ids.len() < 3 {
+            let why = "with one voter there is no quorum while its vote moves; stop it, and use bootstrap.fromBackup";
+            obstacles.push(why.to_owned());
+        }
+        let mut known = &set.ids | &self.moved;
+        known.extend(self.returning);
+        if known != self.ids {
+            obstacles.push(format!(
+                "StatefulSet {name} has {} replicas, and this ensemble was created for the pods {} to {}; scale it, \
+                 or create the ensemble again with its number in voters.replicas",
+                set.ids.len(),
+                self.spec.pod_of(1),
+                self.spec.pod_of(self.ensemble.formation.voters)
+            ));
+        }
+        if set.is_of_operator {
+            obstacles.push(format!(
+                "StatefulSet {name} belongs to a ZkEnsemble; copy its data with a backup"
+            ));
+        }
+        if set.deletes_volumes {
+            obstacles.push(format!(
+                "StatefulSet {name} deletes the volumes of stopped pods; set its \
+                 persistentVolumeClaimRetentionPolicy.whenScaled to Retain"
+            ));
+        }
+        if !set.is_given {
+            obstacles.push(format!(
+                "the operator may not stop the old pods; pause whatever manages them, then run kubectl annotate \
+                 statefulset {name} -n {namespace} {MIGRATE_TO_ANNOTATION}={}",
+                self.ensemble.name
+            ));
+        }
+        obstacles
+    }
+
+    /// Everything that keeps an old server from being stopped.
+    pub(super) fn blockers(&self) -> Vec<String> {
+        let waiting = self.ids.difference(&self.moved);
+        let waiting = waiting.filter_map(|id| self.trouble_of_new(*id)).collect();
+        [self.obstacles(), self.absent(), waiting].concat()
+    }
+
+    /// The step that has the old StatefulSet run the servers that have their votes, and no others.
+    pub(super) fn scale(&self) -> Option<Step> {
+        let set = self.observed.old.set.as_ref().filter(|set| set.is_given)?;
+        // An old server is the voter until its new one is. If that one is silent, either may be.
+        let must_stop = |id: &u8| {
+            let mut others = self.ids.iter().filter(|other| *other != id);
+            let is_spare = others.all(|other| self.trouble_of_voter(*other).is_none());
+            let stays = self.stage() == MigrationStage::Follow && self.new_report(*id).is_some();
+            self.moved.contains(id) && (self.new_votes(*id) || (is_spare && !stays))
+        };
+        let mut wanted: BTreeSet<u8> = set
+            .ids
+            .iter()
+            .copied()
+            .filter(|id| !must_stop(id))
+            .collect();
+        wanted.extend(self.returning);
+        // The ordinals of a StatefulSet have no gaps.
+        let run = wanted.first().copied().unwrap_or(1)..=u8::MAX;
+        let ids: BTreeSet<u8> = run.take_while(|id| wanted.contains(id)).collect();
+        (ids != set.ids).then(|| Step::ScaleOldSet {
+            name: self.spec.set.clone(),
+            version: set.version.clone(),
+            ids,
+        })
+    }
+
+    /// Where a new server is asked, and what it said.
+    pub(super) fn place(&self, id: u8) -> Result<(Place, &'a MemberReport), String> {
+        let pod = self.ensemble.pod_of(id);
+        let found = self.observed.voters.get(&id);
+        let found = found.and_then(|voter| Some((voter.ip?, voter.report.as_ref()?)));
+        let (ip, report) = found.ok_or_else(|| format!("{pod} does not answer"))?;
+        let place = Place {
+            server_id: id,
+            pod,
+            ip,
+            life: report.life.clone(),
+        };
+        Ok((place, report))
+    }
+
+    /// The step that asks a new server.
+    pub(super) fn ask(&self, id: u8, action: VoteAction) -> Next {
+        let (server, report) = self.place(id)?;
+        if !report.serving {
+            return Err(format!(
+                "waiting for {} to be in sync with a leader",
+                server.pod
+            ));
+        }
+        Ok(Some(Step::MoveVote {
+            server,
+            action,
+            generation: self.ensemble.generation.unwrap_or(0),
+            old_pod: self.spec.pod_of(id),
+        }))
+    }
+
+    fn state(&self) -> MigrationState {
+        let was = self.spec.record.as_ref().map(|record| record.state);
+        let is_complete = self.absent().is_empty();
+        let was_back = was.is_none_or(|was| was == MigrationState::Following);
+        match self.stage() {
+            _ if self.is_finishing => MigrationState::Finishing,
+            MigrationStage::Follow if self.moved.is_empty() && (was_back || is_complete) => {
+                MigrationState::Following
+            }
+            MigrationStage::Follow => MigrationState::RollingBack,
+            MigrationStage::Switch | MigrationStage::Finish => {
+                let was_there = was == Some(MigrationState::Switched);
+                match self.moved == self.ids && (was_there || is_complete) {
+                    true => MigrationState::Switched,
+                    false => MigrationState::Switching,
+                }
+            }
+        }
+    }
+
+    /// What is put on record before the step is taken.
+    pub(super) fn record(&self) -> MigrationStatus {
+        let old = &self.observed.old;
+        let server = |id: &u8| OldServer {
+            server_id: *id,
+            pod: self.spec.pod_of(*id),
+            mode: self.old_report(*id).and_then(|r| r.mode.clone()),
+            version: self.old_report(*id).and_then(|r| r.version.clone()),
+        };
+        MigrationStatus {
+            state: self.state(),
+            peer_service: self.spec.peer_service(old).unwrap_or("").to_owned(),
+            moved: self.moved.iter().copied().collect(),
+            returning: self.returning,
+            blockers: self.blockers(),
+            old_servers: old.pods.keys().map(server).collect(),
+            services: old.services.iter().map(|s| s.name.clone()).collect(),
+        }
+    }
+}
