@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use k8s_openapi::jiff::Timestamp;
+use quorate_operator::crd::MigrationStage;
 
 /// Longest wait, seconds: a day.
 const WAIT_MAX_S: u64 = 24 * 60 * 60;
@@ -45,6 +46,8 @@ pub enum Command {
     Restart(Restart),
     /// After the loss of a quorum, continue with the data of one voter
     Recover(Recover),
+    /// Move the votes of a running ZooKeeper ensemble to this one, or back
+    Migrate(Migrate),
     /// Upload the last writes to the backup, and show how far it is
     Backup(Backup),
     /// Bring a subtree back from the backup, while the ensemble runs
@@ -121,6 +124,40 @@ pub struct Recover {
     /// Stop waiting for the new leader after this many seconds; the recovery continues
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
     pub timeout_s: u64,
+}
+
+/// `migrate`.
+#[derive(Debug, Args)]
+pub struct Migrate {
+    /// Name of the ensemble, which has spec.bootstrap.fromEnsemble
+    pub name: String,
+    /// Give the votes back to the old servers
+    #[arg(long, conflicts_with = "finish")]
+    pub back: bool,
+    /// End the migration; the old servers cannot return afterwards
+    #[arg(long)]
+    pub finish: bool,
+    /// Only show what would happen, and what is in the way
+    #[arg(long, conflicts_with = "yes")]
+    pub dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub yes: bool,
+    /// Stop waiting after this many seconds; the migration continues
+    #[arg(long, default_value_t = 1_800, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
+    pub timeout_s: u64,
+}
+
+impl Migrate {
+    /// The stage that is asked for.
+    #[must_use]
+    pub fn stage(&self) -> MigrationStage {
+        match (self.back, self.finish) {
+            (true, _) => MigrationStage::Follow,
+            (false, false) => MigrationStage::Switch,
+            (false, true) => MigrationStage::Finish,
+        }
+    }
 }
 
 /// `backup`.
@@ -216,6 +253,7 @@ mod tests {
             "x transfer orders --deadline-ms 60000",
             "x restart orders --timeout-s 0",
             "x recover orders --yes",
+            "x migrate orders --back --finish",
             "x recover orders --yes --from orders-voter-0",
             "x zk orders --tls-key key.pem",
         ] {

@@ -1,15 +1,18 @@
 //! The API server: which one, and the objects of ensembles.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use futures::StreamExt as _;
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::config::{Config, KubeConfigOptions, Kubeconfig};
-use kube::{Client, ResourceExt as _};
+use kube::{Client, Resource, ResourceExt as _};
 use quorate_operator::crd::ZkEnsemble;
 use quorate_operator::ensemble::build::ENSEMBLE_LABEL;
-use serde_json::json;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use crate::arguments::Reach;
 use crate::failure::{Asked, Failure, chain};
@@ -18,7 +21,7 @@ use crate::proxy;
 /// The kind, as roles name it.
 pub const ENSEMBLES: &str = "zkensembles.quorate.dev";
 
-/// Who changed an annotation, as the API server notes it.
+/// Who changed an object, as the API server notes it.
 const FIELD_MANAGER: &str = "kubectl-quorate";
 
 /// Label of a node with its zone.
@@ -136,14 +139,28 @@ impl Cluster {
     /// # Errors
     /// When the API server refuses.
     pub async fn annotate(&self, name: &str, key: &str, value: &str) -> Result<(), Failure> {
-        let patch = Patch::Merge(json!({ "metadata": { "annotations": { key: value } } }));
+        let change = json!({ "metadata": { "annotations": { key: value } } });
+        self.merge::<ZkEnsemble>(ENSEMBLES, name, &change).await
+    }
+
+    /// Merges a change into an object of the namespace; `resource` is its kind as roles name it.
+    pub(crate) async fn merge<K>(
+        &self,
+        resource: &'static str,
+        name: &str,
+        change: &Value,
+    ) -> Result<(), Failure>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+        K: Clone + Debug + DeserializeOwned,
+    {
         let params = PatchParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        let api: Api<ZkEnsemble> = Api::namespaced(self.client.clone(), &self.namespace);
-        let patched = api.patch(name, &params, &patch).await;
-        patched.map_err(|error| self.asked("patch", ENSEMBLES).failed(&error))?;
+        let api: Api<K> = Api::namespaced(self.client.clone(), &self.namespace);
+        let patched = api.patch(name, &params, &Patch::Merge(change)).await;
+        patched.map_err(|error| self.asked("patch", resource).failed(&error))?;
         Ok(())
     }
 

@@ -124,6 +124,9 @@ pub enum Failure {
     /// A command in a pod cannot run, or failed.
     #[error("{0}")]
     Command(String),
+    /// There is no migration, or it cannot go where it is asked to.
+    #[error("{0}")]
+    Migration(String),
     /// There is nothing to recover.
     #[error("{0}")]
     NotLost(String),

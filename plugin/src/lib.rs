@@ -19,6 +19,7 @@ pub mod failure;
 pub mod forward;
 #[cfg(test)]
 mod made_up_api;
+pub mod migrate;
 pub mod names;
 pub mod operators;
 pub mod pods;

@@ -6,7 +6,7 @@ use clap::Parser;
 use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
-use quorate_plugin::{backup, events, recover, restart, restore, status, transfer, zk};
+use quorate_plugin::{backup, events, migrate, recover, restart, restore, status, transfer, zk};
 
 /// Exit code when what was asked for was not done.
 const FAILED: u8 = 1;
@@ -36,6 +36,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Restore(asked) => runtime.block_on(restore::run(&cluster, asked)),
         Command::Restart(asked) => runtime.block_on(restart::run(&cluster, asked)),
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster, asked)),
+        Command::Migrate(asked) => runtime.block_on(migrate::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),
         // The shell waits for lines on this thread, while the runtime forwards its connections.
         Command::Zk(asked) => {

@@ -95,6 +95,7 @@ fn head(out: &mut Lines, view: &View, width: usize) {
         let pod = view.members.iter().find(|member| member.id == Some(id));
         pod.map_or_else(|| format!("server {id}"), |member| member.pod.clone())
     });
+    let leader = view.old_leader.clone().or(leader);
     let leader = leader.map_or_else(|| "no leader".to_owned(), |pod| format!("{pod} leads"));
     let epoch = view.epoch.map(|epoch| format!("epoch {epoch}"));
     let config = view.config_version.as_ref().map(|version| {

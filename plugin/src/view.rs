@@ -26,6 +26,9 @@ pub struct View {
     pub observers: Option<Counts>,
     /// Id of the server that leads, as it says itself.
     pub leader: Option<u8>,
+    /// The pod of the ensemble that is being migrated, if that one leads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_leader: Option<String>,
     /// Its epoch.
     pub epoch: Option<u32>,
     /// Version of the config in force, hexadecimal.

@@ -46,6 +46,9 @@ pub fn assemble(looked: &Looked) -> View {
     let object = &looked.object;
     let status = object.status.clone().unwrap_or_default();
     let leader = leader(looked);
+    let old_servers = status.migration.iter().flat_map(|m| &m.old_servers);
+    let mut old_servers = old_servers.filter(|_| leader.is_none());
+    let old_leader = old_servers.find(|old| old.mode.as_deref() == Some("leader"));
     let config = leader.map(|leader| &leader.config);
     let on_record = status.membership.as_ref();
     let votes = config
@@ -70,7 +73,9 @@ pub fn assemble(looked: &Looked) -> View {
         observers,
         leader: leader
             .map(|leader| leader.server_id)
-            .or_else(|| noted_leader(looked)),
+            .or_else(|| noted_leader(looked))
+            .or(old_leader.map(|old| old.server_id)),
+        old_leader: old_leader.map(|old| clean(&old.pod)),
         epoch: leader.map(|leader| leader.epoch),
         config_version: config
             .map(|config| clean(&config.version))

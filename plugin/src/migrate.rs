@@ -1,0 +1,208 @@
+//! `kubectl quorate migrate`: shows what a switch would do, asks the operator for it, and follows it.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt as _;
+use kube::api::Api;
+use quorate_operator::crd::{
+    MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, ZkEnsemble,
+    condition_type,
+};
+use serde_json::json;
+
+use crate::arguments::Migrate;
+use crate::cluster::{Cluster, ENSEMBLES};
+use crate::confirm::agrees;
+use crate::failure::Failure;
+use crate::text::clean;
+use crate::wait::Wait;
+
+const SETS: &str = "statefulsets.apps";
+
+/// Shows the migration, and takes it to the stage that is asked for after a yes; returns the exit code.
+///
+/// # Errors
+/// When there is no migration, something is in its way, the person did not agree, or it takes too long.
+pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
+    let name = &asked.name;
+    let object = cluster.ensemble(name).await?;
+    let (set, status) = migration(&object).map_err(Failure::Migration)?;
+    if object.spec.suspend {
+        return Err(cluster.suspended(name));
+    }
+    let stage = asked.stage();
+    if stage != MigrationStage::Finish && status.state == MigrationState::Finishing {
+        let why = format!("the migration of {name} is being finished; there is no way back");
+        return Err(Failure::Migration(why));
+    }
+    let sets: Api<StatefulSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let old = sets.get_metadata_opt(set).await;
+    let old = old.map_err(|error| cluster.asked("get", SETS).failed(&error))?;
+    let owners = old.iter().flat_map(kube::ResourceExt::owner_references);
+    let owner = owners.map(|o| format!("{} {}", o.kind, o.name)).next();
+    // This command gives the permission itself.
+    let blockers = status.blockers.iter();
+    let blockers = blockers.filter(|blocker| !blocker.contains(MIGRATE_TO_ANNOTATION));
+    let blockers: Vec<String> = blockers.map(|blocker| clean(blocker)).collect();
+    anstream::print!(
+        "{}",
+        preview(set, status, stage, owner.as_deref(), &blockers)
+    );
+    // A migration that has begun may be on hold, and must be able to go on or back.
+    let begins = stage != MigrationStage::Follow && status.state == MigrationState::Following;
+    if begins && !blockers.is_empty() {
+        return Err(Failure::Migration("the switch cannot begin".to_owned()));
+    }
+    if asked.dry_run {
+        return Ok(0);
+    }
+    if !asked.yes && !agrees(name)? {
+        return Err(Failure::Declined);
+    }
+    if old.is_some() && stage != MigrationStage::Follow {
+        let given = json!({"metadata": {"annotations": {MIGRATE_TO_ANNOTATION: name}}});
+        cluster.merge::<StatefulSet>(SETS, set, &given).await?;
+    }
+    let wanted = json!({"spec": {"migration": {"stage": stage}}});
+    cluster
+        .merge::<ZkEnsemble>(ENSEMBLES, name, &wanted)
+        .await?;
+    let mut wait = Wait::new(name, Duration::from_secs(asked.timeout_s));
+    loop {
+        match progress(&cluster.ensemble(name).await?, stage) {
+            Ok(done) => {
+                anstream::println!("{done}");
+                return Ok(0);
+            }
+            Err(state) => wait.pending(state).await?,
+        }
+    }
+}
+
+/// The old StatefulSet and how far the migration is; or why there is nothing to do.
+fn migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), String> {
+    let name = object.name_any();
+    let from = object.spec.bootstrap.as_ref();
+    let from = from.and_then(|b| b.from_ensemble.as_ref()).ok_or_else(|| {
+        format!("{name} is not migrated from another ensemble: create it with spec.bootstrap.fromEnsemble")
+    })?;
+    match object.status.as_ref().and_then(|s| s.migration.as_ref()) {
+        None => Err(format!(
+            "the operator has not found the old ensemble yet; see kubectl quorate status {name}"
+        )),
+        Some(status) if status.state == MigrationState::Finished => {
+            Err(format!("the migration of {name} is finished"))
+        }
+        Some(status) => Ok((&from.stateful_set, status)),
+    }
+}
+
+fn preview(
+    set: &str,
+    status: &MigrationStatus,
+    stage: MigrationStage,
+    owner: Option<&str>,
+    blockers: &[String],
+) -> String {
+    let mut lines = vec![format!("The migration is {}.", status.state.as_str())];
+    lines.extend(status.old_servers.iter().map(|server| {
+        let mode = server.mode.as_deref().unwrap_or("does not serve");
+        let version = server.version.as_deref().unwrap_or("of an unknown version");
+        format!(
+            "  {}: server {}, {mode}, ZooKeeper {version}",
+            server.pod, server.server_id
+        )
+    }));
+    lines.push(String::new());
+    let services = status.services.join(", ");
+    if stage == MigrationStage::Follow {
+        lines.push(format!(
+            "The votes move back to the pods of {set}, one at a time. Sessions continue."
+        ));
+    } else if status.state != MigrationState::Switched {
+        lines.extend([
+            format!("The pods of {set} are stopped one at a time, the leader last. Their volumes stay."),
+            "A new server takes the vote of each. Clients reconnect, and keep their sessions.".to_owned(),
+            format!("These Services lead to the new servers: {services}"),
+            String::new(),
+            "Make sure first:".to_owned(),
+            format!("  - Nothing scales {set} back up: pause {}.", owner.unwrap_or("Helm, Argo CD or Flux for it")),
+            "  - spec.config has the old settings for session timeouts, logins, skipACL and TTL nodes.".to_owned(),
+        ]);
+    }
+    if stage == MigrationStage::Finish {
+        lines.push(
+            "The members get the addresses of the new servers. There is no way back afterwards."
+                .to_owned(),
+        );
+    }
+    if !blockers.is_empty() {
+        lines.extend([String::new(), "In the way:".to_owned()]);
+        lines.extend(blockers.iter().map(|blocker| format!("  - {blocker}")));
+    }
+    lines.iter().fold(String::new(), |mut text, line| {
+        let indent = &line[..line.len() - line.trim_start().len()];
+        let written = writeln!(text, "{indent}{}", clean(line.trim_start()));
+        debug_assert!(written.is_ok(), "writing to a String");
+        text
+    })
+}
+
+/// What is said when the stage is reached, or else how far it is.
+fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String> {
+    let status = object.status.as_ref();
+    let status = status.filter(|status| status.observed_generation == object.metadata.generation);
+    let status = status.ok_or("waiting for the operator")?;
+    let mut conditions = status.conditions.iter();
+    let progressing = conditions.find(|c| c.type_ == condition_type::PROGRESSING);
+    let message = progressing.map_or_else(String::new, |c| clean(&c.message));
+    match (stage, status.migration.as_ref().map(|m| m.state)) {
+        (MigrationStage::Follow, Some(MigrationState::Following)) => {
+            Ok("the old servers have all votes".to_owned())
+        }
+        (MigrationStage::Switch, Some(MigrationState::Switched)) => Ok(message),
+        (_, Some(MigrationState::Finished)) => Ok(
+            "the migration is finished; the old StatefulSet and its volumes can be deleted"
+                .to_owned(),
+        ),
+        _ => Err(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_operator::crd::OldServer;
+
+    use super::*;
+
+    #[test]
+    fn the_preview_names_servers_services_owner_and_blockers() {
+        let status = MigrationStatus {
+            old_servers: vec![OldServer {
+                server_id: 1,
+                pod: "zk-0".to_owned(),
+                mode: Some("leader\u{1b}[2J".to_owned()),
+                version: Some("3.8.4".to_owned()),
+            }],
+            services: vec!["zk".to_owned(), "zk-headless".to_owned()],
+            ..MigrationStatus::default()
+        };
+        let blockers = ["zk-1 is not ready".to_owned()];
+        let show = |stage| preview("zk", &status, stage, Some("ZookeeperCluster zk"), &blockers);
+        let switch = show(MigrationStage::Switch);
+        for part in [
+            "\n  zk-0: server 1, leader",
+            "ZooKeeper 3.8.4\n",
+            "servers: zk, zk-headless\n",
+            "pause ZookeeperCluster zk.",
+            "In the way:\n  - zk-1 is not ready\n",
+        ] {
+            assert!(switch.contains(part), "{switch}");
+        }
+        assert!(!switch.contains('\u{1b}') && !switch.contains("no way back"));
+        assert!(show(MigrationStage::Finish).contains("no way back"));
+        assert!(show(MigrationStage::Follow).contains("move back"));
+    }
+}
