@@ -130,6 +130,9 @@ public final class Migrate {
     }
 
     public static void main(String[] args) throws Exception {
+        // For SASL the client looks up the name of the server before each connection. Where no name server answers,
+        // that takes most of a session.
+        System.setProperty("zookeeper.sasl.client", "false");
         List<Thread> threads = new ArrayList<>();
         for (int n = 0; n < Integer.parseInt(args[1]); n++) {
             Thread thread = new Thread(new Migrate(args[0], n)::run);

@@ -20,6 +20,7 @@ mod leaderless;
 mod listeners;
 mod losses;
 mod loyal;
+mod migration;
 mod network;
 mod observers;
 mod operators;
@@ -55,7 +56,7 @@ use serde_json::{Value, json};
 use super::zke::Zke;
 use super::{Kubectl, demo, prepare, reach};
 use crate::cluster::{self, Layout};
-use crate::peers::programs;
+use crate::peers::{apache, programs};
 use crate::progress::Progress;
 use crate::tools::debian;
 
@@ -254,6 +255,19 @@ const LONG_CHECKS: &[Check] = &[
         "the API server returns errors",
         bad_days::api_server_has_bad_days,
     ),
+    (
+        "migration there and back, with static members",
+        migration::there_and_back,
+    ),
+    (
+        "migration there and back, with dynamic members",
+        migration::dynamic_members,
+    ),
+    ("migration from an old release", migration::old_release),
+    (
+        "migration while operators and leaders are killed",
+        migration::under_faults,
+    ),
     ("many rolling restarts of three voters", rolls::three_voters),
     ("many rolling restarts of five voters", rolls::five_voters),
     (
@@ -300,9 +314,9 @@ fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Resu
     // Where the checks run, nothing can be fetched any more.
     if choice.long {
         debian::prometheus(progress)?;
-    } else {
-        programs::bring()?;
+        apache::old_jars()?;
     }
+    programs::bring()?;
     let mut words = vec!["kube-test", "--checks-only"];
     words.extend(["--name", installed.layout.name()]);
     words.extend(["--namespace", &choice.namespace, "--only", &choice.only]);

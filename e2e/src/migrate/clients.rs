@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use tempfile::NamedTempFile;
 
 use crate::peers::{Ensemble, Kind, programs};
 
@@ -19,17 +20,19 @@ const LATE_MS: u64 = 5_000;
 
 /// A running program.
 #[derive(Debug)]
-pub(super) struct Program {
+pub(crate) struct Program {
     name: &'static str,
     child: Child,
     stdout: BufReader<ChildStdout>,
+    /// What its clients say of their connections.
+    log: NamedTempFile,
 }
 
 /// What a program prints at its end.
 #[derive(Debug, Deserialize)]
-struct Report {
-    operations: u64,
-    events: u64,
+pub(crate) struct Report {
+    pub(crate) operations: u64,
+    pub(crate) events: u64,
     /// When (ms since 1970), and the port of the server.
     lost: Vec<(f64, u16)>,
     errors: Vec<String>,
@@ -40,16 +43,16 @@ impl Program {
     ///
     /// # Errors
     /// When a program is not to be had or does not connect.
-    pub(super) fn start_all(connect: &str) -> Result<Vec<Self>> {
+    pub(crate) fn start_all(connect: &str) -> Result<Vec<Self>> {
         let mut programs = Vec::new();
         for (name, mut command) in programs::migrating()? {
+            let log = NamedTempFile::new()?;
             let mut child = command
                 .arg(connect)
                 .arg(CLIENTS.to_string())
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
-                // They tell at length of each connection; what matters is in the report.
-                .stderr(Stdio::null())
+                .stderr(log.reopen()?)
                 .spawn()
                 .with_context(|| format!("{name}: cannot start"))?;
             let stdout = child.stdout.take().context("no output")?;
@@ -58,6 +61,7 @@ impl Program {
                 name,
                 child,
                 stdout,
+                log,
             });
         }
         for program in &mut programs {
@@ -68,11 +72,11 @@ impl Program {
         Ok(programs)
     }
 
-    /// Ends it, and tells what its clients saw.
+    /// Ends it.
     ///
     /// # Errors
-    /// When they saw what they should not have.
-    pub(super) fn stop(mut self, turns: &[Turn]) -> Result<String> {
+    /// When a client lost its session or a watch, or got a wrong answer.
+    pub(crate) fn finish(mut self) -> Result<Report> {
         let name = self.name;
         // The end of its input tells it to stop.
         drop(self.child.stdin.take());
@@ -82,7 +86,19 @@ impl Program {
         ensure!(status.success(), "{name} ended with {status}: {text}");
         let report: Report =
             serde_json::from_str(&text).with_context(|| format!("{name}: {text}"))?;
-        ensure!(report.errors.is_empty(), "{name}: {:?}", report.errors);
+        self.log.disable_cleanup(!report.errors.is_empty());
+        let (errors, log) = (&report.errors, self.log.path().display());
+        ensure!(errors.is_empty(), "{name}: {errors:?}; kept {log}");
+        Ok(report)
+    }
+
+    /// Ends it, and tells what its clients saw.
+    ///
+    /// # Errors
+    /// When they saw what they should not have.
+    pub(super) fn stop(self, turns: &[Turn]) -> Result<String> {
+        let name = self.name;
+        let report = self.finish()?;
         let (mut stopped, mut apaches, mut turned, mut unexplained) = (0, 0, 0, Vec::new());
         for (at_ms, port) in report.lost {
             #[expect(

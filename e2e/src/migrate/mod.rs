@@ -2,7 +2,7 @@
 //! is replaced by one of the other kind, until all are, and back again; on the same data directories,
 //! or on empty ones by changes of the members.
 
-mod clients;
+pub(crate) mod clients;
 mod in_place;
 mod members;
 

@@ -14,6 +14,9 @@ use crate::tools::maven;
 /// The version that everything is compared with; the same as in `peers-java/pom.xml`.
 pub const VERSION: &str = zk_wire::APACHE_VERSION;
 
+/// An old release that ensembles are migrated from; the same as in `peers-java/old/pom.xml`.
+pub const OLD_VERSION: &str = "3.5.10";
+
 /// Options of Java for the tests: a heap that is plenty for them, and little enough for five servers on one
 /// machine.
 pub const TEST_OPTIONS: [&str; 2] = ["-Xmx768m", "-XX:+UseSerialGC"];
@@ -34,18 +37,29 @@ pub fn java_sources() -> PathBuf {
 /// # Errors
 /// When there is no Maven, or it fails.
 pub fn jars() -> Result<PathBuf> {
+    fetch(VERSION, &java_sources().join("pom.xml"))
+}
+
+/// The same for [`OLD_VERSION`].
+///
+/// # Errors
+/// As [`jars`].
+pub fn old_jars() -> Result<PathBuf> {
+    fetch(OLD_VERSION, &java_sources().join("old/pom.xml"))
+}
+
+fn fetch(version: &str, pom: &Path) -> Result<PathBuf> {
     let _one_at_a_time = FETCH
         .lock()
         .map_err(|_| anyhow!("a fetch of the jars panicked"))?;
-    let directory = cache::directory()?.join(format!("apache-{VERSION}"));
+    let directory = cache::directory()?.join(format!("apache-{version}"));
     let complete = directory.join(COMPLETE);
-    let wanted = fs::read_to_string(java_sources().join("pom.xml"))?;
+    let wanted = fs::read_to_string(pom)?;
     if fs::read_to_string(&complete).is_ok_and(|fetched| fetched == wanted) {
         return Ok(directory);
     }
     fs::create_dir_all(&directory)?;
-    maven::copy_dependencies(&java_sources().join("pom.xml"), &directory)
-        .context("cannot fetch Apache ZooKeeper")?;
+    maven::copy_dependencies(pom, &directory).context("cannot fetch Apache ZooKeeper")?;
     fs::write(&complete, wanted)?;
     Ok(directory)
 }

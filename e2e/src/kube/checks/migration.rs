@@ -1,0 +1,308 @@
+//! A running ensemble of Apache ZooKeeper becomes a `ZkEnsemble`, while clients write, watch and lock through its
+//! Service.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use serde_json::{Value, json};
+
+use super::backups::with_name;
+use super::faults::delete_by_force;
+use super::operators::operator_pods;
+use super::plugin::{plugin, refused};
+use super::refusals::set;
+use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use crate::kube::load::Load;
+use crate::kube::lock::Lock;
+use crate::kube::old_ensemble::{NAME, OldEnsemble, SERVERS};
+use crate::kube::zke::Zke;
+use crate::kube::{OPERATOR_NAMESPACE, reach};
+use crate::migrate::clients::Program;
+use crate::peers::{apache, four_letter, tree, wait_for};
+
+/// Longest time without a write, where nothing fails.
+const GAP_LIMIT: Duration = Duration::from_secs(5);
+
+/// Between two looks whether a fault is due.
+const FAULT_POLL: Duration = Duration::from_millis(200);
+
+/// Faults that a migration there, back and there again has at least.
+const FAULTS_MIN: usize = 10;
+
+/// What happens on the way.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Course {
+    ThereAndBack,
+    WithFaults,
+}
+
+pub(super) fn there_and_back(bench: &Bench<'_>) -> Result<String> {
+    run(bench, &apache::jars()?, false, Course::ThereAndBack)
+}
+
+pub(super) fn dynamic_members(bench: &Bench<'_>) -> Result<String> {
+    run(bench, &apache::jars()?, true, Course::ThereAndBack)
+}
+
+pub(super) fn old_release(bench: &Bench<'_>) -> Result<String> {
+    run(bench, &apache::old_jars()?, false, Course::ThereAndBack)
+}
+
+pub(super) fn under_faults(bench: &Bench<'_>) -> Result<String> {
+    run(bench, &apache::jars()?, false, Course::WithFaults)
+}
+
+fn run(
+    bench: &Bench<'_>,
+    jars: &std::path::Path,
+    is_dynamic: bool,
+    course: Course,
+) -> Result<String> {
+    let pods = bench.zke.pods()?;
+    let image = pods
+        .first()
+        .and_then(|pod| pod.pointer("/spec/containers/0/image"));
+    let image = image.and_then(Value::as_str).context("no image")?;
+    let namespace = &format!("{}-migration", bench.zke.namespace);
+    let kubectl = bench.zke.kubectl;
+    let zke = Zke {
+        kubectl,
+        namespace,
+        name: "orders",
+    };
+    let bench = &Bench { zke, ..*bench };
+    OldEnsemble { jars, is_dynamic }.create(kubectl, namespace, image)?;
+    let outcome = migrate(bench, course).map_err(|error| {
+        let events = plugin(bench, &["events", bench.zke.name]);
+        anyhow!("{error:#}\n{}", events.unwrap_or_else(|e| e.to_string()))
+    });
+    kubectl.run(&["delete", "namespace", namespace])?;
+    outcome
+}
+
+fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
+    let Zke {
+        kubectl,
+        namespace,
+        name,
+    } = bench.zke;
+    wait_for("the old servers", READY_LIMIT, || {
+        let modes = |at: Vec<SocketAddr>| {
+            at.into_iter()
+                .map(four_letter::mode)
+                .collect::<Result<Vec<_>>>()
+        };
+        old_servers(bench)
+            .and_then(modes)
+            .map_err(|error| error.to_string())
+    })?;
+    bench.progress.say("the old servers serve");
+    let service = reach::service(kubectl, namespace, NAME, CLIENT_PORT)?;
+    let lock = Lock::start(service)?;
+    let programs = Program::start_all(&service.to_string())?;
+    let load = Load::start(service, "/load", 3)?;
+    let began = Instant::now();
+    let moved = follow(bench).and_then(|()| match course {
+        Course::WithFaults => with_faults(bench, || switch(bench)),
+        Course::ThereAndBack => switch(bench).map(|()| 0),
+    });
+    let ended = moved.and_then(|faults| finish(bench, &load).map(|()| faults));
+    let gap = load.longest_gap_since(began);
+    let written = load.finish()?;
+    let faults = ended?;
+    let turns = lock.finish()?;
+    let mut operations = 0;
+    for program in programs {
+        let report = program.finish();
+        let report = report.with_context(|| format!("writes were at most {gap:?} apart"))?;
+        ensure!(report.events > 0, "no watch fired");
+        operations += report.operations;
+    }
+    ensure!(faults > 0 || gap < GAP_LIMIT, "no write for {gap:?}");
+    ensure!(
+        course != Course::WithFaults || faults >= FAULTS_MIN,
+        "only {faults} faults"
+    );
+
+    let pods = bench.zke.pods()?;
+    let servers = pods.iter().map(|pod| reach::pod(pod, CLIENT_PORT));
+    for tree in equal_trees(&servers.collect::<Result<Vec<_>>>()?)? {
+        let lost = written.keys().find(|path| !tree.contains_key(*path));
+        ensure!(lost.is_none(), "{lost:?} is lost");
+    }
+    refused(bench, &["migrate", name, "--back", "--yes"], "is finished")?;
+    Ok(format!(
+        "{} writes, at most {} ms apart; {turns} turns of a lock and {operations} operations of kazoo and Apache's \
+         client in sessions that lasted; {faults} faults",
+        written.len(),
+        gap.as_millis()
+    ))
+}
+
+/// Where the old servers take clients.
+fn old_servers(bench: &Bench<'_>) -> Result<Vec<SocketAddr>> {
+    let pod = |ordinal| {
+        bench
+            .zke
+            .kubectl
+            .get(bench.zke.namespace, &["pod", &format!("{NAME}-{ordinal}")])
+    };
+    (0..SERVERS)
+        .map(|ordinal| reach::pod(&pod(ordinal)?, CLIENT_PORT))
+        .collect()
+}
+
+/// The trees of these servers, once the sessions of the clients have ended.
+fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
+    wait_for("equal trees", READY_LIMIT, || {
+        let compared = tree::read_all(servers).and_then(|trees| {
+            let mut pairs = trees.iter().zip(trees.iter().skip(1));
+            pairs.try_for_each(|(left, right)| tree::check_equal(left, right))?;
+            Ok(trees)
+        });
+        compared.map_err(|error| format!("{error:#}"))
+    })
+}
+
+/// Creates the ensemble, which follows the old one and changes nothing of it.
+fn follow(bench: &Bench<'_>) -> Result<()> {
+    let Zke {
+        kubectl,
+        namespace,
+        name,
+    } = bench.zke;
+    let old = || -> Result<Option<Value>> {
+        let found = kubectl.get(namespace, &["statefulset", NAME])?;
+        Ok(found.pointer("/metadata/generation").cloned())
+    };
+    let before = old()?;
+    let mut manifest = with_name(&bench.zke, 3)?;
+    set(
+        &mut manifest,
+        "/spec/bootstrap",
+        json!({"fromEnsemble": {"statefulSet": NAME}}),
+    )?;
+    // All clients come from one address.
+    set(
+        &mut manifest,
+        "/spec/config",
+        json!({"maxClientCnxns": "0"}),
+    )?;
+    kubectl.apply(namespace, &manifest)?;
+    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let preview = wait_for("a preview without blockers", READY_LIMIT, || {
+        plugin(bench, &["migrate", name, "--dry-run"]).map_err(|error| error.to_string())
+    })?;
+    for part in [
+        "zookeeper-2: server 3",
+        ", leader, ZooKeeper 3.",
+        "zookeeper, zookeeper-headless",
+    ] {
+        ensure!(preview.contains(part), "no {part:?} in {preview}");
+    }
+    let status = plugin(bench, &["status", name])?;
+    ensure!(!status.contains("no leader"), "{status}");
+    ensure!(old()? == before, "the old StatefulSet was changed");
+    Ok(())
+}
+
+/// There, back, and there again.
+fn switch(bench: &Bench<'_>) -> Result<()> {
+    let go = |options: &[&str]| {
+        let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
+        let said = plugin(bench, &[&words[..], options].concat())?;
+        bench.progress.say(said);
+        anyhow::Ok(())
+    };
+    go(&[])?;
+    ensure!(old_servers(bench).is_err(), "the old servers run");
+    go(&["--back"])?;
+    wait_for("an old leader, and no blockers", READY_LIMIT, || {
+        let preview = plugin(bench, &["migrate", bench.zke.name, "--dry-run"]);
+        let preview = preview.map_err(|error| error.to_string())?;
+        preview.contains(", leader, ").then_some(()).ok_or(preview)
+    })?;
+    go(&[])
+}
+
+/// Ends the migration and deletes the old StatefulSet. Its Service goes on.
+fn finish(bench: &Bench<'_>, load: &Load) -> Result<()> {
+    let Zke {
+        kubectl,
+        namespace,
+        name,
+    } = bench.zke;
+    plugin(
+        bench,
+        &["migrate", name, "--finish", "--yes", "--timeout-s", "180"],
+    )?;
+    kubectl.run(&["delete", "statefulset", NAME, "--namespace", namespace])?;
+    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let object = bench.zke.get()?;
+    let members = object
+        .pointer("/status/membership/lines")
+        .context("no members")?;
+    ensure!(
+        !members.to_string().contains(NAME),
+        "the members are {members}"
+    );
+    load.wait_more(100, READY_LIMIT)
+}
+
+/// Does `work`, and at each new state of the migration kills the operators, or every third time the leader. Returns how often.
+fn with_faults(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Result<usize> {
+    let is_done = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let faults = scope.spawn(|| {
+            let (mut seen, mut faults) = (Vec::new(), 0);
+            while !is_done.load(Ordering::Relaxed) {
+                thread::sleep(FAULT_POLL);
+                let object = bench.zke.get()?;
+                let at = |pointer: &str| object.pointer(pointer).cloned().unwrap_or_default();
+                let members = at("/status/migration/oldServers")
+                    .as_array()
+                    .map_or(0, Vec::len);
+                let state = at("/status/migration/state");
+                let point = (
+                    at("/metadata/generation"),
+                    at("/status/migration/moved"),
+                    members,
+                );
+                if (state != "Switching" && state != "RollingBack") || seen.contains(&point) {
+                    continue;
+                }
+                seen.push(point);
+                faults += 1;
+                kill(
+                    bench,
+                    at("/status/leader/pod")
+                        .as_str()
+                        .filter(|_| faults % 3 == 0),
+                )?;
+            }
+            Ok(faults)
+        });
+        let worked = work();
+        is_done.store(true, Ordering::Relaxed);
+        let faults = faults.join().map_err(|_| anyhow!("the faults panicked"))?;
+        worked.and(faults)
+    })
+}
+
+/// Kills this leader, or else the operators.
+fn kill(bench: &Bench<'_>, leader: Option<&str>) -> Result<()> {
+    let kubectl = bench.zke.kubectl;
+    bench
+        .progress
+        .say(format!("killing {}", leader.unwrap_or("the operators")));
+    let Some(pod) = leader else {
+        return delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?);
+    };
+    // Not by force, which would let two servers of one id run at once.
+    let options = ["--grace-period=1", "--wait=false", "--ignore-not-found"];
+    let words = ["delete", "pod", pod, "--namespace", bench.zke.namespace];
+    kubectl.run(&[&words[..], &options].concat()).map(drop)
+}
