@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::answers::Answers;
 use super::laws::Laws;
+use super::old::Migration;
 use super::pods::Pod;
 use super::store::{Answer, Store, target, text};
 use super::witness::Witness;
@@ -35,6 +36,8 @@ pub(super) struct Cluster {
     pub(super) store: Store,
     pub(super) pods: BTreeMap<String, Pod>,
     pub(super) servers: Servers,
+    /// Takes the place of `servers` where an ensemble is migrated.
+    pub(super) migration: Option<Migration>,
     pub(super) dice: Dice,
     pub(super) witness: Witness,
     /// StatefulSets that were deleted without their pods.
@@ -99,6 +102,7 @@ impl Cluster {
             store,
             pods: BTreeMap::new(),
             servers: Servers::default(),
+            migration: None,
             dice: Dice::new(seed),
             witness: Witness::default(),
             orphaned: BTreeSet::new(),
@@ -150,6 +154,9 @@ impl Cluster {
         query: &str,
         body: Value,
     ) -> Answer {
+        if let Some(answer) = self.migration.as_mut().and_then(|m| m.asked(target, &body)) {
+            return answer;
+        }
         let name = target.name.as_deref().unwrap_or_default();
         match (target.verb, target.resource.as_str()) {
             ("get", "nodes") => Ok(json!({"metadata": {
@@ -323,6 +330,9 @@ impl Cluster {
     }
 
     fn report_of_role(&self, id: u8) -> Option<MemberReport> {
+        if let Some(migration) = &self.migration {
+            return migration.report(id);
+        }
         if id <= VOTER_ID_MAX {
             return self.servers.report(id);
         }
@@ -371,7 +381,7 @@ impl Cluster {
             if pod.name.ends_with("-0") && restores(&pod.set) {
                 self.servers.restore(pod.server_id);
             }
-            if pod.server_id <= VOTER_ID_MAX {
+            if pod.server_id <= VOTER_ID_MAX && self.migration.is_none() {
                 self.servers.start(pod.server_id, &list);
             }
         }

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use super::World;
 use super::api::client;
 use super::cluster::Cluster;
+use super::migrated::migrate;
 use super::story::{OPERATIONS, tell};
 use crate::crd::ZkEnsemble;
 use crate::failpoints::{Failpoints, Site};
@@ -46,6 +47,7 @@ async fn caches() -> BTreeSet<Site> {
 #[tokio::test]
 async fn every_failpoint_is_reached() {
     let mut reached = caches().await;
+    reached.extend(migrate(&[]).await.into_keys());
     for operation in &OPERATIONS {
         let world = World::new(operation.prepare().await);
         reached.extend(tell(&world, |_| Vec::new()).await.unwrap().into_keys());

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use super::cluster::Cluster;
+use super::old::Migration;
 use super::{World, clock};
 use crate::members::{
     BackupReport, Beginning, Change, ConfigVersion, Credential, MemberReport, Members, OldReport,
@@ -76,12 +77,24 @@ impl Members for Reach {
         })
     }
 
-    async fn ask_old(&self, _: SocketAddr) -> Result<OldReport, Silence> {
-        Err(down())
+    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
+        Ok(Migration::old_report(id_of(address.ip())))
     }
 
-    async fn move_vote(&self, _: IpAddr, _: &Credential, _: VoteRequest<'_>) -> Result<(), Undone> {
-        Err(down().into())
+    async fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> Result<(), Undone> {
+        let (mut cluster, id) = (self.world.cluster(), id_of(ip));
+        log_in(&mut cluster, id, credential)?;
+        cluster
+            .migration
+            .as_mut()
+            .ok_or_else(down)?
+            .move_vote(id, request);
+        Ok(())
     }
 
     async fn reconfigure(
@@ -99,6 +112,10 @@ impl Members for Reach {
         let id = id_of(ip);
         cluster.report(id).ok_or_else(down)?;
         log_in(cluster, id, credential)?;
+        if let Some(migration) = &mut cluster.migration {
+            migration.is_finished = true;
+            return Ok(());
+        }
         if cluster.servers.members().version != from {
             return Err(Undone::Refused("BadVersion".to_owned()));
         }

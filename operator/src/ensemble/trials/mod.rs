@@ -6,10 +6,10 @@
 //! - `store`: objects as an API server keeps them; `api`: that API server; `answers`: its bad days; `laws`:
 //!   what it refuses;
 //! - `cluster`, `pods`, `volumes`, `issuer`: the controllers and kubelets; `members`: the way to the servers, which are those
-//!   of the planner's walks;
+//!   of the planner's walks; `old`: an ensemble that is migrated;
 //! - `life`: one process of the operator; `story`: lives one after the other until all wishes are true;
 //! - `killed`, `refused`, `rights`, `stopped`, `loops`, `settings`, `credentials`, `refused_objects`, `tried_pods`,
-//!   `edited`, `neighbours`, `upgrades`, `recreated`: the tests.
+//!   `edited`, `neighbours`, `upgrades`, `recreated`, `migrated`: the tests.
 
 mod answers;
 mod api;
@@ -22,7 +22,9 @@ mod laws;
 mod life;
 mod loops;
 mod members;
+mod migrated;
 mod neighbours;
+mod old;
 mod pods;
 mod recreated;
 mod refused;
