@@ -123,6 +123,10 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]
+  # The Services of an ensemble that is migrated lead to the new servers.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, create, patch, delete]
   # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. None is ever deleted.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
