@@ -157,13 +157,7 @@ fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> 
         (true, true) if voters.leader() == Some(*id) => RestartReason::OutdatedLeader,
         (true, true) => RestartReason::OutdatedFollower,
     };
-    Some(Step::Restart {
-        server_id: *id,
-        pod: pod.pod.clone(),
-        uid: pod.uid.clone(),
-        why,
-        changes: pod.changes.clone(),
-    })
+    Some(Step::restart(*id, pod, why))
 }
 
 /// Gives an id that nobody votes for to the new server, or back to the old one.

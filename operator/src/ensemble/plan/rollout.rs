@@ -185,13 +185,7 @@ pub(super) fn choose(
     (outdated, observers): (&[(u8, &ServerPod)], &Observers),
     now: Timestamp,
 ) -> Result<Step, String> {
-    let restart = |(id, voter): &(u8, &ServerPod), why| Step::Restart {
-        server_id: *id,
-        pod: voter.pod.clone(),
-        uid: voter.uid.clone(),
-        why,
-        changes: voter.changes.clone(),
-    };
+    let restart = |(id, voter): &(u8, &ServerPod), why| Step::restart(*id, voter, why);
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
         return Err(format!("waiting for {} to stop", voter.pod));
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crate::ensemble::observe::ServerPod;
 use crate::members::{ConfigVersion, VoteAction};
 use crate::quantity::Size;
 
@@ -129,6 +130,17 @@ pub enum Step {
 }
 
 impl Step {
+    /// The restart of this pod with the new spec.
+    pub(super) fn restart(server_id: u8, pod: &ServerPod, why: RestartReason) -> Self {
+        Self::Restart {
+            server_id,
+            pod: pod.pod.clone(),
+            uid: pod.uid.clone(),
+            why,
+            changes: pod.changes.clone(),
+        }
+    }
+
     /// The reason as a constant, for conditions, events and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
