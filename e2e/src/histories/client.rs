@@ -17,7 +17,7 @@ use zk_wire::{Acl, Stat};
 
 use super::record::Operation;
 use crate::faults::random::Random;
-use crate::peers::client::flags::PERSISTENT;
+use crate::peers::client::{NO_NODE, flags::PERSISTENT};
 use crate::peers::{Client, Failure};
 
 /// Nodes at one time.
@@ -32,7 +32,6 @@ const PAUSE_MAX: usize = 12;
 /// Pause of a client that found no server.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
 

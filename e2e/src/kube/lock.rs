@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail, ensure};
 
 use super::reach;
-use crate::peers::client::flags;
+use crate::peers::client::{NO_NODE, flags};
 use crate::peers::{Client, Failure};
 
 const PATH: &str = "/lock";
@@ -18,9 +18,6 @@ const SESSION: Duration = Duration::from_secs(30);
 
 /// How long the lock is held, and the pause of a client that waits.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// The error number of a node that is not there.
-const NO_NODE: i32 = -101;
 
 #[derive(Debug, Default)]
 struct Shared {

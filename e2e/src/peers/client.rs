@@ -26,6 +26,9 @@ const FRAME_LEN_MAX: usize = 64 << 20;
 /// Bytes asked from the socket at once.
 const READ_LEN: usize = 16 << 10;
 
+/// The error number of a node that is not there.
+pub const NO_NODE: i32 = -101;
+
 /// `flags` of a create.
 pub mod flags {
     /// Stays until it is deleted.

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use zk_wire::Stat;
 use zk_wire::client::Request;
 
-use super::{Client, client::Failure};
+use super::Client;
+use super::client::{Failure, NO_NODE};
 
 /// How long a server may take over one reply.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -20,9 +21,6 @@ const CONFIG_PATH: &str = "/zookeeper/config";
 
 /// Nodes that are asked for at once.
 const AT_ONCE: usize = 100;
-
-/// The error number of a node that is not there.
-const NO_NODE: i32 = -101;
 
 /// Data and Stat of each node, by path.
 pub type Tree = BTreeMap<String, (Option<Bytes>, Stat)>;
