@@ -24,7 +24,7 @@ const WORDS: [&str; 15] = [
     "gtmk", "crst", "srst",
 ];
 
-/// Commands whose answers must have the same members in the same order.
+/// Commands whose answers must have the same members.
 const COMMANDS: [&str; 24] = [
     "configuration",
     "connections",
@@ -134,23 +134,51 @@ fn shape(answer: &str) -> Vec<String> {
     out
 }
 
-/// The names of all members with their depth, in order; names that are numbers are one name, and
-/// several of them side by side are as one: how many buckets there are depends on the moment.
-fn members(value: &Value, text: &str) -> Result<Vec<String>> {
-    ensure!(value.is_object(), "no object: {text}");
-    let names = text.lines().filter_map(|line| {
-        let depth = line.len() - line.trim_start().len();
-        let (name, _) = line.trim_start().strip_prefix('"')?.split_once("\" : ")?;
-        let name = if name.bytes().all(|b| b.is_ascii_digit()) {
-            "#"
-        } else {
-            name
-        };
-        Some(format!("{depth} {name}"))
-    });
-    let mut names: Vec<String> = names.collect();
-    names.dedup_by(|a, b| a == b && a.ends_with(" #"));
-    Ok(names)
+/// The members of a command's answer.
+#[derive(PartialEq)]
+struct Members {
+    /// The names at the top, in the order of the text.
+    top: Vec<String>,
+    /// The paths of all members. They have no order: Apache writes the members of a Java object in
+    /// the order of reflection, which differs between starts of the JVM.
+    paths: BTreeSet<String>,
+}
+
+impl Members {
+    fn parse(text: &str) -> Result<Self> {
+        let value: Value = serde_json::from_str(text)?;
+        ensure!(value.is_object(), "no object");
+        let top = text.lines().filter_map(|line| {
+            let (name, _) = line.strip_prefix("  \"")?.split_once("\" : ")?;
+            Some(name.to_owned())
+        });
+        let mut paths = BTreeSet::new();
+        collect_paths(&value, "", &mut paths);
+        Ok(Self {
+            top: top.collect(),
+            paths,
+        })
+    }
+}
+
+/// Names that are numbers count as one name: they are session ids and expiry times.
+fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
+    match value {
+        Value::Object(members) => {
+            for (name, member) in members {
+                let number = name.parse::<i64>().is_ok();
+                let path = format!("{path}/{}", if number { "#" } else { name });
+                collect_paths(member, &path, paths);
+                paths.insert(path);
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                collect_paths(item, &format!("{path}[{index}]"), paths);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Names before the separator.
@@ -191,11 +219,8 @@ fn words_and_commands_are_answered_as_apache_answers_them() -> Result<()> {
     }
     for command in COMMANDS {
         let (theirs, ours) = (&apache_http[command], &our_http[command]);
-        let parsed = |text: &str| -> Result<Vec<String>> {
-            let value: Value =
-                serde_json::from_str(text).with_context(|| format!("{command}: {text:?}"))?;
-            members(&value, text)
-        };
+        let parsed =
+            |text: &str| Members::parse(text).with_context(|| format!("{command}: {text:?}"));
         if parsed(theirs)? != parsed(ours)? {
             different.push(format!("{command}:\nApache:\n{theirs}\nQuorate:\n{ours}"));
         }
