@@ -105,6 +105,12 @@ enum Job {
         /// Run the long checks instead of the short ones.
         #[arg(long)]
         long: bool,
+        /// Run the long checks on this many new clusters at once.
+        #[arg(long, requires = "long", value_parser = clap::value_parser!(u8).range(1..=9))]
+        clusters: Option<u8>,
+        /// Internal: the queue that the workers of --clusters share.
+        #[arg(long, hide = true, requires = "long")]
+        claims: Option<PathBuf>,
         /// Internal: this process already runs in the network of the cluster.
         #[arg(long, hide = true)]
         checks_only: bool,
@@ -217,6 +223,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
             namespace,
             only,
             long,
+            clusters,
+            claims,
             checks_only,
         } => {
             let layout = Layout::new(&name)?;
@@ -224,9 +232,12 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
                 namespace,
                 only,
                 long,
+                claims,
             };
             return if checks_only {
                 kube::checks::run_checks(&progress, &layout, &choice)
+            } else if let Some(clusters) = clusters {
+                kube::checks::run_on_clusters(&progress, &layout, &choice, clusters)
             } else {
                 kube::checks::run(&progress, layout, &choice)
             };

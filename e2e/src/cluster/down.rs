@@ -92,10 +92,13 @@ pub(super) fn down(progress: &Progress, layout: &Layout) -> Result<()> {
         cgroups::remove(&node.cgroup())?;
     }
     network::remove(layout)?;
-    kernel::restore(&state.settings)?;
     remove_traces(layout)?;
-    for directory in &state.new_directories {
-        remove_fixed(directory)?;
+    // All clusters of the machine use these: the shims of the others listen in /run/containerd.
+    if !another_cluster_runs(layout) {
+        kernel::restore(&state.settings)?;
+        for directory in &state.new_directories {
+            remove_fixed(directory)?;
+        }
     }
     // The state file is in the last one, so that a failure before leaves it for another call.
     for directory in [layout.run(), layout.state()] {
@@ -113,6 +116,12 @@ pub(super) fn down(progress: &Progress, layout: &Layout) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+fn another_cluster_runs(layout: &Layout) -> bool {
+    let clusters = layout.run().parent().and_then(|all| fs::read_dir(all).ok());
+    let mut clusters = clusters.into_iter().flatten().flatten();
+    clusters.any(|cluster| cluster.path() != layout.run())
 }
 
 /// Returns everything of the cluster that is still there.
@@ -166,8 +175,12 @@ fn remove_files(directory: &str, chosen: impl Fn(&Path) -> bool) -> Result<()> {
     };
     for entry in entries {
         let path = entry?.path();
-        if chosen(&path) {
-            fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
+        // Another cluster that is being taken down may be faster.
+        if chosen(&path)
+            && let Err(error) = fs::remove_file(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(error).with_context(|| format!("cannot remove {}", path.display()));
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! A node is a network namespace with its own containerd, kubelet, kube-proxy and cgroup; the
 //! control plane runs on the host's side of the bridge between them. What is left out: nodes share
 //! the kernel, the disk and the process table, kubelets ask nobody who they are, and there is one
-//! cluster at a time, for the addresses are fixed.
+//! cluster in a network namespace, for the addresses are fixed.
 //!
 //! With `KUBECONFIG` set, all of this stays out of the way and that cluster is used.
 

@@ -24,6 +24,7 @@ mod migration;
 mod network;
 mod observers;
 mod operators;
+mod parallel;
 mod plugin;
 mod recovered;
 mod refusals;
@@ -44,15 +45,18 @@ mod walks;
 mod wishes;
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
+use self::parallel::Claims;
+pub use self::parallel::run_on_clusters;
 use super::zke::Zke;
 use super::{Kubectl, demo, prepare, reach};
 use crate::cluster::{self, Layout};
@@ -293,6 +297,15 @@ pub struct Choice {
     pub only: String,
     /// The long ones instead of the others.
     pub long: bool,
+    /// The queue that this process shares with the workers on other clusters.
+    pub claims: Option<PathBuf>,
+}
+
+impl Choice {
+    fn among(&self, checks: &[Check]) -> VecDeque<Check> {
+        let chosen = checks.iter().filter(|(name, _)| name.contains(&self.only));
+        chosen.copied().collect()
+    }
 }
 
 /// Prepares a cluster and runs the chosen checks on it; a cluster that was not there before is taken down.
@@ -311,20 +324,31 @@ pub fn run(progress: &Progress, layout: Layout, choice: &Choice) -> Result<ExitC
 
 fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Result<ExitCode> {
     let installed = prepare(progress, layout)?;
-    // Where the checks run, nothing can be fetched any more.
+    fetch_programs(progress, choice)?;
+    let mut words = vec!["kube-test", "--checks-only"];
+    words.extend(["--name", installed.layout.name()]);
+    words.extend(["--namespace", &choice.namespace, "--only", &choice.only]);
+    words.extend(choice.long.then_some("--long"));
+    if let Some(claims) = &choice.claims {
+        words.extend([
+            "--claims",
+            claims.to_str().context("--claims is not UTF-8")?,
+        ]);
+    }
+    match reach::enter(&installed.layout, &words)? {
+        Some(code) => Ok(code),
+        None => run_checks(progress, &installed.layout, choice),
+    }
+}
+
+/// Fetches what the checks need: nothing can be downloaded where they run.
+fn fetch_programs(progress: &Progress, choice: &Choice) -> Result<()> {
     if choice.long {
         debian::prometheus(progress)?;
         apache::old_jars()?;
     }
     programs::bring()?;
-    let mut words = vec!["kube-test", "--checks-only"];
-    words.extend(["--name", installed.layout.name()]);
-    words.extend(["--namespace", &choice.namespace, "--only", &choice.only]);
-    words.extend(choice.long.then_some("--long"));
-    match reach::enter(&installed.layout, &words)? {
-        Some(code) => Ok(code),
-        None => run_checks(progress, &installed.layout, choice),
-    }
+    Ok(())
 }
 
 /// Runs the checks where the cluster's addresses are reachable.
@@ -334,16 +358,10 @@ fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Resu
 pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Result<ExitCode> {
     let kubectl = Kubectl::new(demo::kubeconfig(layout))?;
     failpoints::end_no_more(&kubectl)?;
-    let chosen = |checks: &[Check]| -> VecDeque<Check> {
-        let chosen = checks
-            .iter()
-            .filter(|(name, _)| name.contains(&choice.only));
-        chosen.copied().collect()
-    };
     let (side_by_side, one_at_a_time) = if choice.long {
-        (VecDeque::new(), chosen(LONG_CHECKS))
+        (VecDeque::new(), choice.among(LONG_CHECKS))
     } else {
-        (chosen(CHECKS), chosen(CLUSTER_CHECKS))
+        (choice.among(CHECKS), choice.among(CLUSTER_CHECKS))
     };
     let tally = Tally::default();
     let namespace = choice.namespace.as_str();
@@ -363,22 +381,24 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     thread::scope(|scope| {
         let other = (needed > 1).then(|| {
             scope.spawn(|| {
-                work_off(beside, &queue, &tally)?;
+                work_off(beside, &queue, None, &tally)?;
                 beside.zke.kubectl.run(&["delete", "namespace", &second])
             })
         });
-        work_off(first, &queue, &tally)?;
+        work_off(first, &queue, None, &tally)?;
         match other.map(thread::ScopedJoinHandle::join) {
             Some(Ok(done)) => done.map(drop),
             Some(Err(_)) => bail!("the checks on the second ensemble panicked"),
             None => Ok(()),
         }
     })?;
-    work_off(first, &Mutex::new(one_at_a_time), &tally)?;
+    let claims = choice.claims.as_deref().map(Claims);
+    work_off(first, &Mutex::new(one_at_a_time), claims.as_ref(), &tally)?;
     kubectl.run(&["delete", "namespace", namespace])?;
     let (passed, failed) = (tally.passed.into_inner(), tally.failed.into_inner());
     println!("{passed} passed, {failed} failed");
-    Ok(if failed == 0 && passed > 0 {
+    // The other workers may have taken every check.
+    Ok(if failed == 0 && (passed > 0 || claims.is_some()) {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -393,7 +413,12 @@ struct Tally {
 }
 
 /// Makes the ensemble of `bench`, and runs checks from the queue on it until none is left.
-fn work_off(bench: &Bench<'_>, queue: &Mutex<VecDeque<Check>>, tally: &Tally) -> Result<()> {
+fn work_off(
+    bench: &Bench<'_>,
+    queue: &Mutex<VecDeque<Check>>,
+    claims: Option<&Claims<'_>>,
+    tally: &Tally,
+) -> Result<()> {
     let next = || {
         queue
             .lock()
@@ -404,6 +429,11 @@ fn work_off(bench: &Bench<'_>, queue: &Mutex<VecDeque<Check>>, tally: &Tally) ->
     kubectl.ensure_namespace(bench.zke.namespace)?;
     as_before(bench)?;
     while let Some((name, check)) = next() {
+        if let Some(claims) = claims
+            && !claims.take(name)?
+        {
+            continue;
+        }
         bench.progress.say(format!("check: {name}"));
         let began = Instant::now();
         let outcome = check(bench);
@@ -412,6 +442,9 @@ fn work_off(bench: &Bench<'_>, queue: &Mutex<VecDeque<Check>>, tally: &Tally) ->
             Ok(figures) => {
                 tally.passed.fetch_add(1, Ordering::Relaxed);
                 println!("ok    {name} ({took:.0} s): {figures}");
+                if let Some(claims) = claims {
+                    claims.mark_passed(name)?;
+                }
             }
             Err(error) => {
                 tally.failed.fetch_add(1, Ordering::Relaxed);

@@ -8,7 +8,6 @@ use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
 use super::binary;
-use crate::cache;
 use crate::cluster::Layout;
 use crate::image::{self, Image};
 use crate::progress::Progress;
@@ -38,10 +37,10 @@ fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> 
         .map(|byte| format!("{byte:02x}"))
         .collect();
     let reference = format!("{name}:{tag}");
-    let directory = cache::directory()?.join("images");
-    fs::create_dir_all(&directory)?;
+    // Several clusters may load the same image at once.
+    let directory = tempfile::tempdir()?;
     let file = name.rsplit('/').next().unwrap_or(name);
-    let archive = directory.join(format!("{file}-{tag}.tar"));
+    let archive = directory.path().join(format!("{file}-{tag}.tar"));
     let image = Image {
         binary: binary.to_owned(),
         reference: reference.clone(),
@@ -50,6 +49,5 @@ fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> 
     };
     image::write(&image, &archive)?;
     image::load(progress, layout, &archive)?;
-    fs::remove_file(&archive)?;
     Ok(reference)
 }

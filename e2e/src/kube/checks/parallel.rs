@@ -1,0 +1,139 @@
+//! The long checks on several clusters at once. They mostly wait, and each needs a cluster to itself.
+//!
+//! Each cluster has a worker process in a network namespace of its own, because the addresses of a cluster are
+//! fixed. The workers take the checks from one queue: a directory with a file for each check that has been taken.
+
+use std::env;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+use anyhow::{Context, Result, ensure};
+
+use super::{Choice, fetch_programs};
+use crate::cluster::{self, Layout};
+use crate::progress::Progress;
+use crate::tools::Tools;
+
+const PASSED: &str = "passed";
+
+/// A queue that several processes share.
+pub(super) struct Claims<'a>(pub(super) &'a Path);
+
+impl Claims<'_> {
+    /// Takes a check; false if another process has it.
+    pub(super) fn take(&self, check: &str) -> Result<bool> {
+        match File::create_new(self.file(check)) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            Err(error) => Err(error).with_context(|| format!("cannot take the check {check:?}")),
+        }
+    }
+
+    pub(super) fn mark_passed(&self, check: &str) -> Result<()> {
+        Ok(fs::write(self.file(check), PASSED)?)
+    }
+
+    /// A check that nobody took, or whose worker died, has not passed.
+    fn has_passed(&self, check: &str) -> bool {
+        fs::read(self.file(check)).is_ok_and(|content| content == PASSED.as_bytes())
+    }
+
+    fn file(&self, check: &str) -> PathBuf {
+        self.0.join(check.replace('/', "-"))
+    }
+}
+
+/// Runs the chosen long checks on `clusters` new clusters, whose names are that of `layout` with a number.
+///
+/// # Errors
+/// When a tool cannot be fetched or a worker cannot be started. A failing check is an exit code.
+pub fn run_on_clusters(
+    progress: &Progress,
+    layout: &Layout,
+    choice: &Choice,
+    clusters: u8,
+) -> Result<ExitCode> {
+    ensure!(
+        cluster::foreign_kubeconfig(layout).is_none(),
+        "--clusters starts its own clusters; unset KUBECONFIG"
+    );
+    let layouts = (1..=clusters).map(|number| Layout::new(&format!("{}{number}", layout.name())));
+    let layouts = layouts.collect::<Result<Vec<_>>>()?;
+    // The workers have no route to the outside.
+    Tools::ensure(progress)?;
+    fetch_programs(progress, choice)?;
+    let directory = tempfile::tempdir()?;
+    let workers: Vec<_> = layouts
+        .iter()
+        .map(|layout| {
+            worker(layout, choice, directory.path())?
+                .spawn()
+                .context("cannot start unshare")
+        })
+        .collect();
+    // All are waited for before an error is returned, so that each takes its cluster down.
+    let ends: Vec<Result<_>> = workers
+        .into_iter()
+        .map(|worker| Ok(worker?.wait()?))
+        .collect();
+    let ends = ends.into_iter().collect::<Result<Vec<_>>>()?;
+
+    let claims = Claims(directory.path());
+    let (passed, others): (Vec<_>, Vec<_>) = choice
+        .among(super::LONG_CHECKS)
+        .into_iter()
+        .map(|(name, _)| name)
+        .partition(|name| claims.has_passed(name));
+    for name in &others {
+        println!("not passed: {name}");
+    }
+    println!(
+        "{} passed, {} not passed, on {clusters} clusters",
+        passed.len(),
+        others.len()
+    );
+    let good = others.is_empty() && !passed.is_empty() && ends.iter().all(|end| end.success());
+    Ok(if good {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+fn worker(layout: &Layout, choice: &Choice, claims: &Path) -> Result<Command> {
+    let mut command = Command::new("unshare");
+    command
+        .args([
+            "--net",
+            "sh",
+            "-c",
+            r#"ip link set lo up && exec "$@""#,
+            "sh",
+        ])
+        .arg(env::current_exe().context("where is this program?")?)
+        .args(["kube-test", "--long", "--name", layout.name()])
+        .args(["--namespace", &choice.namespace, "--only", &choice.only])
+        .arg("--claims")
+        .arg(claims);
+    Ok(command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_is_taken_once_and_has_passed_only_when_marked() -> Result<()> {
+        let directory = tempfile::tempdir()?;
+        let (one, other) = (Claims(directory.path()), Claims(directory.path()));
+        assert!(!one.has_passed("a/b"));
+        assert!(one.take("a/b")?);
+        assert!(!other.take("a/b")?);
+        assert!(!other.has_passed("a/b"));
+        one.mark_passed("a/b")?;
+        assert!(other.has_passed("a/b"));
+        Ok(())
+    }
+}
