@@ -177,7 +177,7 @@ fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
                 collect_paths(item, &format!("{path}[{index}]"), paths);
             }
         }
-        _ => {}
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
