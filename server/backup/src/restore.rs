@@ -1,24 +1,21 @@
 //! A data directory with a state of the past.
 //!
-//! Nobody who was connected then is connected still: sessions are closed and their ephemeral nodes removed, so that who
-//! held a lock learns that it is gone. The epoch is raised so far that no zxid can come twice. The same files give the same
-//! bytes each time, so that several servers can be given the same state.
+//! Its sessions are closed and its epoch is raised: see [`Database::restore_txns`]. The same files give the same bytes
+//! each time, so that several servers can be given the same state.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use jiff::Timestamp;
-use zk_core::db::{CONFIG_PATH, Database};
+use zk_core::db::{Database, restored_epoch};
 use zk_storage::inspect::{
     has_data as dir_has_data, read_snapshot, replay, snapshots, transactions, version_dir,
     zxid_in_name,
 };
 use zk_storage::{RecoverySink, StdFs, Storage, StorageConfig};
+use zk_wire::Zxid;
 use zk_wire::snapshot::SnapshotItem;
-use zk_wire::txn::{Txn, TxnBody, TxnHeader};
-use zk_wire::{Epoch, SessionId, Xid, Zxid};
+use zk_wire::txn::TxnBody;
 
 use crate::catalog::{Catalog, Moment, Selection, Target};
 use crate::error::BackupError;
@@ -29,10 +26,6 @@ use crate::source::Source;
 use crate::store::Store;
 use crate::tail::timestamp;
 
-/// The epochs between a restored state and everything that was given out before: elections that no backup knows of.
-const EPOCHS: u32 = 1 << 16;
-/// Java's servers take a zxid for a number with a sign.
-const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
 /// Where a server has its data.
 const SUBDIR: &str = "version-2";
 
@@ -250,11 +243,13 @@ fn write(state: State, to: &Path) -> Result<Restored, BackupError> {
         time_ms,
         highest,
     } = state;
-    let before = highest.epoch().0;
-    let epoch = before.checked_add(EPOCHS).filter(|e| *e <= EPOCH_MAX);
-    let epoch = Epoch(epoch.ok_or(BackupError::Epochs(before))?);
+    let epoch = restored_epoch(highest).ok_or(BackupError::Epochs(highest.epoch().0))?;
     let through = database.last_applied();
-    let sessions = settle(&mut database, epoch, time_ms);
+    let mut sessions = 0;
+    for txn in database.restore_txns(epoch, time_ms) {
+        sessions += usize::from(matches!(txn.body, TxnBody::CloseSession { .. }));
+        database.apply(&txn, &mut Vec::new());
+    }
     let (zxid, digest) = (database.last_applied(), database.digest());
     let mut storage = Storage::open(StdFs, StorageConfig::new(to))?;
     let found = storage.recover(&mut Replay::default())?;
@@ -271,35 +266,4 @@ fn write(state: State, to: &Path) -> Result<Restored, BackupError> {
         sessions,
         nodes: database.node_count().saturating_sub(1),
     })
-}
-
-/// Closes all sessions and forgets the members, as transactions of the epoch; gives the number of sessions.
-fn settle(database: &mut Database, epoch: Epoch, time_ms: i64) -> usize {
-    let owners = database.ephemerals().map(|(session, _)| session);
-    let open = database.sessions().map(|(session, _)| session);
-    let open: BTreeSet<SessionId> = open.chain(owners).collect();
-    let forget = TxnBody::SetData {
-        path: CONFIG_PATH.into(),
-        data: Some(Bytes::new()),
-        version: -1,
-        reconfig: false,
-    };
-    let close = |session| (session, TxnBody::CloseSession { paths: None });
-    let all = open.iter().copied().map(close);
-    let all = all.chain([(SessionId::NONE, forget)]);
-    for (counter, (session, body)) in (1..).zip(all) {
-        let header = TxnHeader {
-            session,
-            xid: Xid(0),
-            zxid: Zxid::new(epoch, counter),
-            time_ms,
-        };
-        let txn = Txn {
-            header,
-            body,
-            digest: None,
-        };
-        database.apply(&txn, &mut Vec::new());
-    }
-    open.len()
 }

@@ -124,4 +124,12 @@ bugs! {
     page_copied_too_late;
     /// Reads the first piece of a snapshot from one state and the others from a later one.
     snapshot_mixes_two_moments;
+    /// Lets the new server of a migration vote as soon as the old one is stopped.
+    vote_moves_without_barrier;
+    /// Starts the old server of a migration again as soon as the new one has withdrawn its vote.
+    vote_returns_without_barrier;
+    /// Restores a backup with its sessions.
+    restore_keeps_sessions;
+    /// Restores a backup in the epoch after its own, which the lost ensemble may have used.
+    restore_takes_next_epoch;
 }

@@ -22,6 +22,7 @@ use crate::invariants::leadership::Leadership;
 use crate::invariants::liveness::Liveness;
 use crate::invariants::local_sessions::LocalSessions;
 use crate::invariants::real_time::RealTime;
+use crate::invariants::restored::Restored;
 use crate::invariants::session_expiry::SessionExpiry;
 use crate::invariants::total_order::TotalOrder;
 use crate::invariants::{Verdict, empty_disk, sweeps};
@@ -74,6 +75,10 @@ pub struct Counts {
     pub reconfigs: u64,
     /// Drills.
     pub drills: u64,
+    /// Votes of a migration that moved, or went back.
+    pub votes_moved: u64,
+    /// Ensembles that were restored from a backup.
+    pub restores: u64,
 }
 
 impl Counts {
@@ -101,6 +106,8 @@ impl Counts {
             (&mut self.holds_ended, other.holds_ended),
             (&mut self.reconfigs, other.reconfigs),
             (&mut self.drills, other.drills),
+            (&mut self.votes_moved, other.votes_moved),
+            (&mut self.restores, other.restores),
         ];
         for (to, more) in pairs {
             *to += more;
@@ -141,6 +148,7 @@ pub(crate) struct Checks {
     pub expiry: SessionExpiry,
     pub liveness: Liveness,
     pub local: LocalSessions,
+    pub restored: Restored,
     pub counts: Counts,
     /// The epoch in which a server serves; 0 while it does not.
     pub serving: BTreeMap<u8, Epoch>,
@@ -168,6 +176,7 @@ impl Checks {
             expiry: SessionExpiry::default(),
             liveness: Liveness::default(),
             local: LocalSessions::default(),
+            restored: Restored::default(),
             counts: Counts::default(),
             serving: BTreeMap::new(),
             effects_only,
@@ -265,6 +274,49 @@ impl Checks {
         self.hand_overs.passed_on(sid, to, epoch, history, disks)
     }
 
+    /// Another machine is the voter `id`. A quorum must still hold all that is committed.
+    pub(crate) fn vote_moved(&mut self, id: u8) -> Verdict {
+        self.counts.votes_moved += 1;
+        self.durability.found_again(id);
+        if self.effects_only {
+            return Ok(());
+        }
+        let last = self.history.last_committed();
+        self.durability
+            .committed(last, &self.history, &self.configs)
+    }
+
+    /// The ensemble is lost, while its clients have `sessions`. The history of the next one is the old one up to
+    /// `through`, and then `txns`.
+    pub(crate) fn restored(
+        &mut self,
+        through: Zxid,
+        txns: &[Txn],
+        sessions: Vec<SessionId>,
+    ) -> Verdict {
+        // No disk has the transactions yet, and no server has the id 0.
+        const RESTORER: u8 = 0;
+        let lost = std::mem::replace(self, Self::new(0, true));
+        let first = txns.first().map_or(through, |txn| txn.header.zxid);
+        self.restored
+            .begins(first, lost.history.highest(), sessions)?;
+        self.history = lost.history.uncommitted();
+        self.local = lost.local;
+        self.sessions_begin_locally(self.local.enabled);
+        self.clients_number_anew(lost.once.numbers_anew);
+        self.history.set_log_end(RESTORER, through);
+        for txn in txns {
+            self.history
+                .appended(RESTORER, txn.header.zxid, &txn.encode())?;
+        }
+        self.committed(self.history.log_end(RESTORER))?;
+        self.configs = lost.configs;
+        self.effects_only = lost.effects_only;
+        self.counts = lost.counts;
+        self.counts.restores += 1;
+        Ok(())
+    }
+
     /// A server votes, or answers who does.
     pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> Verdict {
         if self.effects_only {
@@ -323,6 +375,7 @@ impl Checks {
     pub(crate) fn may_be_gone(&self, session: SessionId) -> bool {
         self.once.ended(session).is_some()
             || self.is_ending(session)
+            || self.restored.is_lost(session)
             || self.local.may_be_local(session)
     }
 

@@ -91,6 +91,7 @@ pub(crate) struct Client {
     pub wake: u64,
     /// Serves only this server, for the last look at it.
     pinned: Option<u8>,
+    has_written: bool,
 }
 
 impl Client {
@@ -103,6 +104,7 @@ impl Client {
             workload,
             wake: 0,
             pinned,
+            has_written: false,
         }
     }
 
@@ -125,6 +127,11 @@ impl Client {
     pub(crate) fn idle(&self) -> bool {
         let quiet = |c: &Connection| c.settled && c.visit.is_none() && c.pending.is_empty();
         self.workload.is_done() && self.connection.as_ref().is_some_and(quiet)
+    }
+
+    /// Whether one of its writes has succeeded.
+    pub(crate) fn has_written(&self) -> bool {
+        self.has_written
     }
 
     fn is_visiting(&self) -> bool {
@@ -181,7 +188,7 @@ impl Client {
     }
 
     /// Closes the connection; what was without an answer stays unknown.
-    fn disconnect(&mut self, cx: &mut Context) {
+    pub(crate) fn disconnect(&mut self, cx: &mut Context) {
         if let Some(connection) = self.connection.take() {
             cx.net
                 .close(&mut cx.q, &mut cx.dice, connection.stream, End::Dialer);
@@ -366,6 +373,7 @@ impl Client {
         let timeout_us = u64::try_from(response.timeout_ms).unwrap_or(0) * 1_000;
         if let Some(session) = &mut self.session {
             cx.checks.counts.resumed += 1;
+            cx.checks.restored.resumes(session.id)?;
             ensure(session.id == response.session, "session order", || {
                 format!("{} came back as {}", session.id, response.session)
             })?;
@@ -467,6 +475,7 @@ impl Client {
         }
         if reply.header.err == 0 {
             checks.counts.writes += 1;
+            self.has_written = true;
             checks.liveness.wrote(cx.q.now());
         }
         let expired = reply.header.err == ErrorCode::SessionExpired.to_wire();

@@ -23,6 +23,8 @@
 //! In some runs there are drills in place of faults: one thing at a time happens to an ensemble that is well, mostly
 //! while nobody writes, and what it costs has a bound.
 //!
+//! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup.
+//!
 //! Left out: disk errors other than crashes, and Apache servers in the ensemble (some servers do not
 //! know how to pass on the lead, as Apache's do not).
 
@@ -36,10 +38,12 @@ mod fs;
 mod inflict;
 mod intake;
 mod invariants;
+mod migration;
 mod net;
 mod oracle;
 mod ports;
 mod queue;
+mod restore;
 mod run;
 mod seed;
 mod server;
@@ -53,4 +57,4 @@ mod world;
 pub use checks::Counts;
 pub use invariants::Violation;
 pub use run::{Report, run_many, run_seed};
-pub use seed::{RunConfig, STEPS_DEFAULT};
+pub use seed::{Operation, RunConfig, STEPS_DEFAULT};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::Bugs;
-use zk_sim::{Counts, Report, RunConfig, STEPS_DEFAULT, run_many, run_seed};
+use zk_sim::{Counts, Operation, Report, RunConfig, STEPS_DEFAULT, run_many, run_seed};
 
 /// Seeds in which a known mistake must be found.
 const BUG_SEEDS_MAX: u64 = 4000;
@@ -43,6 +43,9 @@ struct WorldArgs {
     /// Whether to test planned operations instead of faults. Defaults to the choice of the seed.
     #[arg(long, global = true)]
     drills: Option<bool>,
+    /// What is done to the ensemble besides the faults. Defaults to the choice of the seed.
+    #[arg(long, value_enum, global = true)]
+    operation: Option<Operation>,
     /// Number of events until the faults end.
     #[arg(long, default_value_t = STEPS_DEFAULT, global = true)]
     steps: u64,
@@ -103,6 +106,7 @@ impl WorldArgs {
             },
             reconfigs: self.reconfigs,
             drills: self.drills,
+            operation: self.operation,
             steps: self.steps,
             bugs,
             trace,
@@ -121,6 +125,9 @@ impl WorldArgs {
         }
         if let Some(drills) = self.drills {
             command.push_str(&format!(" --drills {drills}"));
+        }
+        if let Some(operation) = self.operation.and_then(|o| o.to_possible_value()) {
+            command.push_str(&format!(" --operation {}", operation.get_name()));
         }
         if let Some(bug) = &self.bug {
             command.push_str(&format!(" --bug {bug}"));
@@ -278,5 +285,9 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         counts.asked_again,
         counts.held,
         counts.holds_ended,
+    );
+    println!(
+        "votes moved in migrations {}; restores {}",
+        counts.votes_moved, counts.restores
     );
 }

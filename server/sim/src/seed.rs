@@ -46,6 +46,17 @@ impl Dice {
     }
 }
 
+/// What is done to the ensemble besides the faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Operation {
+    /// Nothing.
+    None,
+    /// Votes move to new machines, and back.
+    Migration,
+    /// The ensemble is lost, and restored from a backup.
+    Restore,
+}
+
 /// What the caller asks of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct RunConfig {
@@ -57,6 +68,8 @@ pub struct RunConfig {
     pub reconfigs: Option<bool>,
     /// Whether there are drills in place of faults; `None` lets the seed decide.
     pub drills: Option<bool>,
+    /// `None` lets the seed decide.
+    pub operation: Option<Operation>,
     /// Events until the faults end.
     pub steps: u64,
     /// Mistakes to make.
@@ -79,6 +92,9 @@ const NUMBERS: u64 = 0x6e75_6d62_6572_7321;
 
 /// Stream of whether there are drills, and of heartbeats.
 const DRILLS: u64 = 0x6472_696c_6c73_2121;
+
+/// Stream of migrations and restores.
+const OPERATIONS: u64 = 0x6d69_6772_6174_6521;
 
 /// Stream of whether observers follow followers.
 const MASTERS: u64 = 0x6d61_7374_6572_7321;
@@ -147,6 +163,7 @@ pub(crate) struct Parameters {
     pub drills: bool,
     /// Whether learners get what the log has; else a snapshot where memory lacks something.
     pub log_diffs: bool,
+    pub operation: Operation,
 }
 
 impl Parameters {
@@ -158,6 +175,49 @@ impl Parameters {
     /// Dice that decide about stories of several faults, and about nothing else.
     pub(crate) fn story_dice(seed: u64) -> Dice {
         Dice::new(seed ^ STORIES)
+    }
+
+    /// Dice that decide about migrations and restores, and about nothing else.
+    pub(crate) fn operation_dice(seed: u64) -> Dice {
+        Dice::new(seed ^ OPERATIONS)
+    }
+
+    /// Adds drills, a migration or a restore, if the caller or the seed asks for one. The members are static then.
+    fn with_operation(self, config: &RunConfig) -> Self {
+        if self.drills {
+            return self.calm();
+        }
+        let mut dice = Self::operation_dice(!config.seed);
+        let is_free = config.reconfigs != Some(true);
+        let bugs = config.bugs;
+        let drawn = match dice.below(100) {
+            // Only a migration can show these, and few do.
+            _ if bugs.vote_moves_without_barrier() || bugs.vote_returns_without_barrier() => {
+                Operation::Migration
+            }
+            0..10 if is_free => Operation::Migration,
+            10..16 if is_free => Operation::Restore,
+            _ => Operation::None,
+        };
+        let operation = config.operation.unwrap_or(drawn);
+        if operation == Operation::None {
+            return self;
+        }
+        let migrates = operation == Operation::Migration;
+        let without_hand_over = match migrates && dice.percent(50) {
+            true => (1..=self.servers).collect(),
+            false => self.without_hand_over,
+        };
+        Self {
+            operation,
+            spares: if migrates { self.servers } else { 0 },
+            without_hand_over,
+            reconfigs: false,
+            first_version: false,
+            observers: 0,
+            disk_faults: false,
+            ..self
+        }
     }
 
     /// All machines, members or not.
@@ -194,7 +254,10 @@ impl Parameters {
     /// Whether nothing but drills happens, and after what silence servers miss each other, ms.
     fn draw_drills(config: &RunConfig) -> (bool, u64) {
         let mut calm = Dice::new(config.seed ^ DRILLS);
-        let drills = config.drills.unwrap_or(calm.percent(12));
+        let is_free = config
+            .operation
+            .is_none_or(|asked| asked == Operation::None);
+        let drills = config.drills.unwrap_or(calm.percent(12)) && is_free;
         let heartbeat_timeout_ms = calm.pick(&[0, 450, 2000]).unwrap_or(2000);
         (drills, heartbeat_timeout_ms)
     }
@@ -203,8 +266,7 @@ impl Parameters {
         let servers = config
             .servers
             .unwrap_or(if dice.percent(70) { 3 } else { 5 });
-        let slow_net = dice.percent(20);
-        let slow_disk = dice.percent(20);
+        let (slow_net, slow_disk) = (dice.percent(20), dice.percent(20));
         // Chance of its own: what came later does not change what a seed did before.
         let mut kinds = Dice::new(config.seed ^ SESSION_KINDS);
         let (local_sessions, read_only) = (kinds.percent(40), kinds.percent(40));
@@ -229,7 +291,7 @@ impl Parameters {
         let history_len = if log_diffs { history_len } else { 5 };
         let (drills, heartbeat_timeout_ms) = Self::draw_drills(config);
         let gap = dice.pick(&[150_000, 400_000, 1_000_000]).unwrap_or(400_000);
-        let drawn = Self {
+        Self {
             servers,
             clients: u8::try_from(dice.between(2, 4)).unwrap_or(2),
             tick_ms: 100,
@@ -271,8 +333,9 @@ impl Parameters {
             limits: (10, 5),
             heartbeat_timeout_ms,
             drills,
-        };
-        if drills { drawn.calm() } else { drawn }
+            operation: Operation::None,
+        }
+        .with_operation(config)
     }
 }
 

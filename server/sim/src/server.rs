@@ -22,6 +22,7 @@ use crate::invariants::{Verdict, Violation};
 use crate::net::Host;
 use crate::ports::Ports;
 use crate::queue::Us;
+use crate::seed::Operation;
 use crate::snapshots::Snapshots;
 use crate::world::Event;
 
@@ -48,6 +49,8 @@ pub(crate) struct Server {
     /// Counts the starts: what was meant for an earlier process is void.
     pub incarnation: u64,
     pub paused: bool,
+    /// It must not start: its id has another machine, or none.
+    pub is_stopped: bool,
     held: VecDeque<Event>,
     /// The configs on the disk; none: those of the file that it was set up with.
     pub configs: Option<Configs>,
@@ -62,7 +65,7 @@ pub(crate) struct Server {
 fn membership(cx: &Context, sid: u8) -> Membership {
     let voters = cx.params.servers;
     let first = voters + cx.params.observers;
-    let servers = if sid <= first {
+    let servers = if sid <= first || cx.params.operation == Operation::Migration {
         first
     } else {
         cx.params.all_servers()
@@ -95,12 +98,13 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
         Some(configs) => (configs.committed.clone(), configs.proposed.clone()),
         None => (membership(cx, sid), None),
     };
+    let migrates = cx.params.operation == Operation::Migration && sid > cx.params.servers;
     let tick_ms = cx.params.tick_ms;
     let times = |n: u64| i32::try_from(tick_ms * n).unwrap_or(i32::MAX);
     PeerConfig {
         sid: Sid(i64::from(sid)),
         membership: Some(committed),
-        joining: None,
+        joining: migrates.then_some(Role::Participant),
         proposed,
         tick_ms,
         init_limit: cx.params.limits.0,
@@ -157,6 +161,7 @@ impl Server {
             process: None,
             incarnation: 0,
             paused: false,
+            is_stopped: false,
             held: VecDeque::new(),
             configs: None,
             mono_offset_ms: cx.dice.between(0, 1_000_000),
@@ -179,7 +184,7 @@ impl Server {
 
     /// Starts the process: recovers what the disk has and begins to look for a leader.
     pub(crate) fn start(&mut self, cx: &mut Context, bugs: zk_core::Bugs) -> Verdict {
-        if self.process.is_some() {
+        if self.process.is_some() || self.is_stopped {
             return Ok(());
         }
         cx.net.power_on(self.host());
@@ -351,6 +356,9 @@ impl Server {
             | Event::Kill { .. }
             | Event::Blackout
             | Event::Story
+            | Event::Migrate
+            | Event::BackUp
+            | Event::Restore
             | Event::Drill(_)
             | Event::Cut { .. }
             | Event::Look { .. }

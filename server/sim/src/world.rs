@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use zk_core::{Bugs, LinkId};
+use zk_core::{Bugs, Database, LinkId};
 use zk_wire::SessionId;
 use zk_wire::client::Request;
 
@@ -17,11 +17,13 @@ use crate::context::Context;
 use crate::drills::Step;
 use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::Expected;
+use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{Verdict, Violation, ensure};
+use crate::migration::Migration;
 use crate::net::{End, Host, Net, Piece, StreamId};
 use crate::ports::Dial;
 use crate::queue::{Queue, Us};
-use crate::seed::{Dice, Parameters, RunConfig};
+use crate::seed::{Dice, Operation, Parameters, RunConfig};
 use crate::server::Server;
 use crate::trace::Trace;
 use crate::workload::{Mode, Workload};
@@ -97,6 +99,12 @@ pub(crate) enum Event {
     Blackout,
     /// The next story of several faults is due.
     Story,
+    /// The next step of the migration is due.
+    Migrate,
+    /// A backup is taken.
+    BackUp,
+    /// The ensemble is lost, and the backup restored.
+    Restore,
     /// The next part of a drill is due.
     Drill(Step),
     /// A partition begins.
@@ -126,7 +134,7 @@ pub(crate) struct World {
     pub cx: Context,
     pub(crate) servers: BTreeMap<u8, Server>,
     pub(crate) clients: BTreeMap<u8, Client>,
-    bugs: Bugs,
+    pub(crate) bugs: Bugs,
     steps: u64,
     /// Partitions in force.
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
@@ -134,6 +142,10 @@ pub(crate) struct World {
     pub(crate) story_dice: Dice,
     /// Until then a story is told, and no other fault happens.
     pub(crate) calm_until: Us,
+    pub(crate) operation_dice: Dice,
+    pub(crate) migration: Migration,
+    /// The backup that is to be restored.
+    pub(crate) backup: Option<Database>,
 }
 
 impl World {
@@ -186,6 +198,9 @@ impl World {
             partitions: Vec::new(),
             story_dice: Parameters::story_dice(config.seed),
             calm_until: 0,
+            operation_dice: Parameters::operation_dice(config.seed),
+            migration: Migration::default(),
+            backup: None,
         }
     }
 
@@ -214,6 +229,12 @@ impl World {
         if self.cx.params.stories {
             self.cx.q.after(1_200_000, Event::Story);
         }
+        let first_us = self.operation_dice.between(800_000, 3_000_000);
+        match self.cx.params.operation {
+            Operation::None => {}
+            Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
+            Operation::Restore => self.cx.q.after(first_us, Event::BackUp),
+        }
         while self.cx.checks.counts.steps < self.steps && self.cx.q.now() < FAULTS_MAX_US {
             self.step()?;
         }
@@ -227,13 +248,25 @@ impl World {
                 .liveness
                 .check(now, || picture(servers, clients))?;
         }
+        let end = self.cx.q.now() + RECOVERY_MAX_US;
+        while self.migration.is_moving() {
+            self.step()?;
+            ensure(self.cx.q.now() < end, "liveness", || {
+                format!(
+                    "a vote does not move: {}",
+                    picture(&self.servers, &self.clients)
+                )
+            })?;
+        }
         self.pass(CALM_US)?;
         self.rest()?;
         self.look()
     }
 
+    /// The servers that run, or will start again.
     pub(crate) fn sids(&self) -> Vec<u8> {
-        self.servers.keys().copied().collect()
+        let servers = self.servers.values().filter(|server| !server.is_stopped);
+        servers.map(|server| server.sid).collect()
     }
 
     fn pass(&mut self, us: Us) -> Verdict {
@@ -296,7 +329,7 @@ impl World {
                 })
             })
             .collect();
-        ensure(at_rest.len() == self.servers.len(), "convergence", || {
+        ensure(at_rest.len() == self.sids().len(), "convergence", || {
             format!("not all servers run: {at_rest:?}")
         })?;
         let acked = self.cx.checks.real_time.floor();
@@ -411,6 +444,12 @@ impl World {
                 self.story();
                 Ok(())
             }
+            Event::Migrate => self.migrate(),
+            Event::BackUp => {
+                self.back_up();
+                Ok(())
+            }
+            Event::Restore => self.restore(),
             Event::Drill(step) => self.drill(step),
             Event::Cut { ways, us } => {
                 if self.cx.faults {

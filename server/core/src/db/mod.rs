@@ -16,6 +16,7 @@ mod paged;
 mod path;
 mod quota;
 mod recovery;
+mod restored;
 mod snapshot;
 mod subtree;
 mod tree;
@@ -35,6 +36,7 @@ pub(crate) use path::{is_valid, parent_of};
 pub(crate) use quota::Figures;
 pub use quota::QuotaTotals;
 pub(crate) use recovery::keep_recent;
+pub use restored::restored_epoch;
 pub use snapshot::SnapshotPieces;
 pub use subtree::{Effect, RestoreStep};
 

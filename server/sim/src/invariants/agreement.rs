@@ -53,6 +53,21 @@ impl History {
             .map_or(Zxid::ZERO, |(zxid, _)| *zxid)
     }
 
+    /// The highest zxid that was ever proposed.
+    pub(crate) fn highest(&self) -> Zxid {
+        let last = self.entries.last_key_value();
+        last.map_or(Zxid::ZERO, |(zxid, _)| *zxid)
+    }
+
+    /// The same proposals, of which none is committed.
+    pub(crate) fn uncommitted(self) -> Self {
+        Self {
+            entries: self.entries,
+            bases: self.bases,
+            ..Self::default()
+        }
+    }
+
     /// The last one of epochs before this one.
     pub(crate) fn last_committed_before(&self, epoch: Epoch) -> Zxid {
         let earlier = self.committed.range(..Zxid::new(epoch, 0));

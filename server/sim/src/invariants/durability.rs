@@ -43,6 +43,12 @@ impl Durability {
         self.cuts.remove(&sid);
     }
 
+    /// Two servers exchange their disks.
+    pub(crate) fn exchange(&mut self, a: u8, b: u8) {
+        super::exchange(&mut self.durable, a, b);
+        super::exchange(&mut self.cuts, a, b);
+    }
+
     /// A server is level again.
     pub(crate) fn found_again(&mut self, sid: u8) {
         self.lost.remove(&sid);

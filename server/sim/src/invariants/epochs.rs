@@ -37,6 +37,12 @@ impl Epochs {
         })
     }
 
+    /// Two servers exchange their disks.
+    pub(crate) fn exchange(&mut self, a: u8, b: u8) {
+        super::exchange(&mut self.accepted, a, b);
+        super::exchange(&mut self.current, a, b);
+    }
+
     /// The files of a server are gone.
     pub(crate) fn forget(&mut self, sid: u8) {
         self.accepted.remove(&sid);

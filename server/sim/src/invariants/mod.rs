@@ -3,6 +3,7 @@
 //! The world tells [`Invariants`] what servers and clients do; the first thing that must not be
 //! ends the run. None of them looks into the core: they see logs, epochs, packets and replies.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 pub(crate) mod agreement;
@@ -21,6 +22,7 @@ pub(crate) mod liveness;
 pub(crate) mod local_sessions;
 pub(crate) mod real_time;
 pub(crate) mod replies;
+pub(crate) mod restored;
 pub(crate) mod session_expiry;
 pub(crate) mod session_order;
 pub(crate) mod sweeps;
@@ -58,4 +60,11 @@ pub(crate) fn ensure(
         invariant,
         detail: detail(),
     })
+}
+
+/// Exchanges what is known of two servers.
+fn exchange<T>(known: &mut BTreeMap<u8, T>, a: u8, b: u8) {
+    let (of_a, of_b) = (known.remove(&a), known.remove(&b));
+    known.extend(of_a.map(|value| (b, value)));
+    known.extend(of_b.map(|value| (a, value)));
 }

@@ -1,7 +1,7 @@
 //! Seeds that must end well, the same seed twice, and the known mistakes.
 
 use zk_core::Bugs;
-use zk_sim::{RunConfig, run_seed};
+use zk_sim::{Counts, Operation, RunConfig, run_seed};
 
 fn config(seed: u64, servers: u8) -> RunConfig {
     RunConfig {
@@ -9,6 +9,7 @@ fn config(seed: u64, servers: u8) -> RunConfig {
         servers: Some(servers),
         reconfigs: Some(false),
         drills: Some(false),
+        operation: Some(Operation::None),
         steps: 6_000,
         bugs: Bugs::default(),
         trace: false,
@@ -18,13 +19,14 @@ fn config(seed: u64, servers: u8) -> RunConfig {
 
 /// Runs one seed; the failure names the command that repeats it.
 #[track_caller]
-fn check(config: &RunConfig) {
+fn check(config: &RunConfig) -> Counts {
     let command = format!(
-        "quorate-sim --seed {} --servers {} --reconfigs {} --drills {} --steps {}",
+        "quorate-sim --seed {} --servers {} --reconfigs {} --drills {} --operation {} --steps {}",
         config.seed,
         config.servers.unwrap_or(3),
         config.reconfigs.unwrap_or_default(),
         config.drills.unwrap_or_default(),
+        format!("{:?}", config.operation.unwrap_or(Operation::None)).to_lowercase(),
         config.steps
     );
     println!("{command}");
@@ -33,6 +35,7 @@ fn check(config: &RunConfig) {
         panic!("{violation}\nreplay: {command} --trace");
     }
     assert!(report.counts.writes > 0, "no write succeeded: {report:?}");
+    report.counts
 }
 
 #[test]
@@ -154,4 +157,19 @@ fn mistakes_that_cost_the_leader_are_found_by_drills() {
         let found = (1..=20).find_map(run);
         assert_eq!(found.map(|v| v.invariant), Some("failover"), "{bug}");
     }
+}
+
+#[test]
+fn migrations_and_restores_end_well() {
+    let mut counts = Counts::default();
+    for operation in [Operation::Migration, Operation::Restore] {
+        for (seed, servers) in [(1, 3), (2, 3), (3, 5)] {
+            counts.add(&check(&RunConfig {
+                operation: Some(operation),
+                steps: 15_000,
+                ..config(seed, servers)
+            }));
+        }
+    }
+    assert!(counts.votes_moved > 0 && counts.restores > 0, "{counts:?}");
 }

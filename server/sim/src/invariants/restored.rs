@@ -1,0 +1,45 @@
+//! No history goes on in two ensembles: a restored ensemble gives out no zxid of the lost one, and resumes none of its
+//! sessions.
+//!
+//! A client that has seen a higher zxid is turned away by every server. A client whose session goes on believes that it
+//! holds its locks, although the lost ensemble may have given them to others after the backup.
+
+use std::collections::BTreeSet;
+
+use zk_wire::{SessionId, Zxid};
+
+use super::{Verdict, ensure};
+
+const NAME: &str = "restore";
+
+/// What is left of a lost ensemble.
+#[derive(Debug, Default)]
+pub(crate) struct Restored {
+    lost_sessions: BTreeSet<SessionId>,
+}
+
+impl Restored {
+    /// A new ensemble begins at `first`. The lost one had proposed up to `highest`, and its clients have `sessions`.
+    pub(crate) fn begins(
+        &mut self,
+        first: Zxid,
+        highest: Zxid,
+        sessions: Vec<SessionId>,
+    ) -> Verdict {
+        self.lost_sessions.extend(sessions);
+        ensure(first > highest, NAME, || {
+            format!("the restored ensemble begins at {first}, and the lost one gave out {highest}")
+        })
+    }
+
+    pub(crate) fn is_lost(&self, session: SessionId) -> bool {
+        self.lost_sessions.contains(&session)
+    }
+
+    /// A server with a quorum lets a session go on.
+    pub(crate) fn resumes(&self, session: SessionId) -> Verdict {
+        ensure(!self.is_lost(session), NAME, || {
+            format!("session {session} of the lost ensemble goes on in the restored one")
+        })
+    }
+}

@@ -1,0 +1,225 @@
+//! A migration under faults: the vote of each id moves between an old and a new machine, there and back.
+//!
+//! With N voters, the new machine of id K runs without a vote as server N + K. A vote moves as `quorate-server`'s
+//! `migration` moves it: the voter is stopped, a write is committed through the new machine, and then either machine
+//! starts as server K. The simulator knows servers by their ids, so the two exchange their disks.
+//!
+//! Unlike the operator, this does not wait for a healthy ensemble.
+
+use std::collections::BTreeSet;
+use std::mem;
+
+use zk_core::DiskSeq;
+use zk_wire::client::{MultiOp, Request};
+
+use crate::client::Client;
+use crate::disk::Crash;
+use crate::invariants::Verdict;
+use crate::queue::Us;
+use crate::workload::Workload;
+use crate::world::{Event, World};
+
+/// The client that writes the barrier.
+const BARRIER_CLIENT: u8 = 90;
+
+/// A barrier that takes longer is begun again.
+const BARRIER_MAX_US: Us = 1_000_000;
+
+const POLL_US: Us = 10_000;
+
+/// How far the migration is.
+#[derive(Debug, Default)]
+pub(crate) struct Migration {
+    /// Ids that a new machine votes for.
+    moved: BTreeSet<u8>,
+    vacancy: Option<Vacancy>,
+}
+
+impl Migration {
+    /// Whether an id has no voter.
+    pub(crate) fn is_moving(&self) -> bool {
+        self.vacancy.is_some()
+    }
+}
+
+/// An id whose voter is stopped.
+#[derive(Debug, Clone, Copy)]
+struct Vacancy {
+    id: u8,
+    /// Whether the old machine gets the vote.
+    goes_back: bool,
+    barrier: Option<Barrier>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Barrier {
+    /// The process that it goes through.
+    incarnation: u64,
+    until: Us,
+    /// Once the write is acknowledged: what has to be durable.
+    issued: Option<DiskSeq>,
+}
+
+impl World {
+    /// The next step of the migration.
+    pub(crate) fn migrate(&mut self) -> Verdict {
+        let vacancy = self.migration.vacancy;
+        match vacancy {
+            Some(vacancy) if self.may_fill(vacancy) => return self.fill(vacancy),
+            Some(_) => {}
+            None if self.cx.faults => self.vacate(),
+            None => return Ok(()),
+        }
+        self.cx.q.after(POLL_US, Event::Migrate);
+        Ok(())
+    }
+
+    fn non_voter(&self, id: u8) -> u8 {
+        self.cx.params.servers + id
+    }
+
+    /// Stops the voter of some id.
+    fn vacate(&mut self) {
+        let ids: Vec<u8> = (1..=self.cx.params.servers).collect();
+        let Some(id) = self.operation_dice.pick(&ids) else {
+            return;
+        };
+        let was_moved = self.migration.moved.remove(&id);
+        // Some moves are aborted.
+        let goes_back = was_moved != self.operation_dice.percent(20);
+        let now = self.cx.q.now();
+        self.cx.trace.note(now, "vacate", u64::from(id), &[], || {
+            format!("was moved: {was_moved}, goes back: {goes_back}")
+        });
+        self.shut_down(id);
+        if was_moved {
+            self.exchange_machines(id);
+            // What was acknowledged under this id is on the other disk.
+            self.cx.checks.durability.disk_lost(id);
+            self.power_up(self.non_voter(id));
+        }
+        self.migration.vacancy = Some(Vacancy {
+            id,
+            goes_back,
+            barrier: None,
+        });
+    }
+
+    /// Advances the barrier; tells whether it is passed.
+    fn may_fill(&mut self, vacancy: Vacancy) -> bool {
+        let (sid, now) = (self.non_voter(vacancy.id), self.cx.q.now());
+        let Some(server) = self.servers.get(&sid).filter(|server| !server.paused) else {
+            return false;
+        };
+        let Some(peer) = server.process.as_ref().map(|process| &process.peer) else {
+            return false;
+        };
+        let skips = match vacancy.goes_back {
+            true => self.bugs.vote_returns_without_barrier(),
+            false => self.bugs.vote_moves_without_barrier(),
+        };
+        let incarnation = server.incarnation;
+        let barrier = vacancy.barrier;
+        let barrier = barrier.filter(|b| b.incarnation == incarnation && now < b.until);
+        let is_durable = |issued| peer.disk_durable() >= issued;
+        if skips || barrier.and_then(|b| b.issued).is_some_and(is_durable) {
+            return peer.status().serving;
+        }
+        let client = self.clients.get(&BARRIER_CLIENT);
+        let written = client.is_some_and(Client::has_written);
+        let barrier = match barrier {
+            Some(barrier) => Barrier {
+                issued: barrier.issued.or(written.then(|| peer.disk_issued())),
+                ..barrier
+            },
+            None => {
+                self.write_barrier(sid);
+                Barrier {
+                    incarnation,
+                    until: now + BARRIER_MAX_US,
+                    issued: None,
+                }
+            }
+        };
+        self.migration.vacancy = Some(Vacancy {
+            barrier: Some(barrier),
+            ..vacancy
+        });
+        false
+    }
+
+    fn write_barrier(&mut self, sid: u8) {
+        self.end_barrier();
+        let check = MultiOp::Check {
+            path: "/w".to_owned(),
+            version: -1,
+        };
+        let workload = Workload::script([Request::Multi(vec![check])]);
+        let client = BARRIER_CLIENT;
+        self.clients
+            .insert(client, Client::new(client, 1_000, workload, Some(sid)));
+        self.cx.q.after(0, Event::ClientWake { client, wake: 0 });
+    }
+
+    fn end_barrier(&mut self) {
+        if let Some(mut client) = self.clients.remove(&BARRIER_CLIENT) {
+            client.disconnect(&mut self.cx);
+        }
+    }
+
+    /// Gives the id a voter again.
+    fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> Verdict {
+        self.end_barrier();
+        self.migration.vacancy = None;
+        let now = self.cx.q.now();
+        self.cx
+            .trace
+            .note(now, "fill", u64::from(id), &[], String::new);
+        if !goes_back {
+            self.shut_down(self.non_voter(id));
+            self.exchange_machines(id);
+            self.migration.moved.insert(id);
+        }
+        self.power_up(id);
+        let pause = self.operation_dice.between(50_000, 1_200_000);
+        self.cx.q.after(pause, Event::Migrate);
+        self.cx.checks.vote_moved(id)
+    }
+
+    /// Ends a server's process, and keeps it from starting.
+    fn shut_down(&mut self, sid: u8) {
+        let crash = match self.operation_dice.percent(50) {
+            true => Crash::Process,
+            false => Crash::Power,
+        };
+        if let Some(server) = self.servers.get_mut(&sid) {
+            server.crash(&mut self.cx, crash);
+            server.is_stopped = true;
+        }
+    }
+
+    fn power_up(&mut self, sid: u8) {
+        if let Some(server) = self.servers.get_mut(&sid) {
+            server.is_stopped = false;
+        }
+        let pause = self.operation_dice.between(1_000, 300_000);
+        self.cx.q.after(pause, Event::Start { sid });
+    }
+
+    /// The machines of an id change places. Neither runs.
+    fn exchange_machines(&mut self, id: u8) {
+        let other = self.non_voter(id);
+        let mut both = self.servers.values_mut();
+        let voter = both.find(|server| server.sid == id);
+        if let (Some(a), Some(b)) = (voter, both.find(|server| server.sid == other)) {
+            mem::swap(&mut a.fs, &mut b.fs);
+            mem::swap(&mut a.configs, &mut b.configs);
+        }
+        let like_apache = &mut self.cx.params.without_hand_over;
+        if like_apache.contains(&id) != like_apache.contains(&other) {
+            *like_apache = &*like_apache ^ &BTreeSet::from([id, other]);
+        }
+        self.cx.checks.durability.exchange(id, other);
+        self.cx.checks.epochs.exchange(id, other);
+    }
+}
