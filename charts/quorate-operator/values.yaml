@@ -37,6 +37,10 @@ rbac:
   # Add permissions for ensembles to the Kubernetes roles view, edit and admin.
   aggregate: true
 
+# An admission policy for migrations from a running ensemble: it refuses the pod of an old server whose vote has moved.
+migrationPolicy:
+  enabled: false
+
 # DNS domain of the cluster.
 clusterDomain: cluster.local
 
@@ -115,9 +119,10 @@ monitoring:
       # 99th percentile of the duration of unplanned elections, in seconds.
       electionSlow: {seconds: 2, for: 5m}
       # Median lag of a voter in the window, in seconds. At syncLimit (ten seconds) the leader disconnects the voter.
-      voterSyncLag: {seconds: 3, window: 5m, for: 2m, criticalFor: 10m}
+      # A voter that synchronizes causes no warning for syncSeconds.
+      voterSyncLag: {seconds: 3, syncSeconds: 240, window: 5m, for: 2m, criticalFor: 10m}
       # The same for an observer. Critical if all observers of a zone lag.
-      observerSyncLag: {seconds: 5, window: 5m, for: 5m, criticalFor: 10m}
+      observerSyncLag: {seconds: 5, syncSeconds: 240, window: 5m, for: 5m, criticalFor: 10m}
       observerZoneEmpty: {for: 10m}
       zoneToleranceLost: {for: 15m}
       # 99th percentile of the duration of an fsync, in seconds.
@@ -137,6 +142,9 @@ monitoring:
       certificateExpiring: {ratio: 0.3, criticalRatio: 0.1, for: 15m}
       # Age of the oldest write that is not in the backup, in seconds. Writes are uploaded within a minute.
       backupLate: {seconds: 1800, criticalSeconds: 14400, for: 5m}
+      backupFailing: {for: 5m}
+      # Time since the backup was last read back, in seconds. That is done once a day.
+      backupUnproven: {seconds: 172800, for: 15m}
       handOverFailed: {window: 1h}
       # In addition to the ten minutes that the operator waits.
       rolloutStalled: {for: 5m}

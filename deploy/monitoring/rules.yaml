@@ -25,6 +25,28 @@ groups:
     for: 5m
     labels:
       severity: critical
+  - alert: ZkBackupFailing
+    annotations:
+      description: The condition BackupHealthy says why.
+      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupFailing.md
+      summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} fails.
+    expr: |
+      max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False"}) == 1
+    for: 5m
+    labels:
+      severity: warning
+  - alert: ZkBackupUnproven
+    annotations:
+      description: It was last read back and compared {{ $value | humanizeDuration
+        }} ago.
+      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupUnproven.md
+      summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} is not
+        known to be restorable.
+    expr: |
+      time() - max by (namespace, ensemble) (zke_backup_proven_at_seconds) > 172800
+    for: 15m
+    labels:
+      severity: warning
 - name: quorate.certificates
   rules:
   - alert: ZkCertificateExpiring
@@ -251,6 +273,8 @@ groups:
         )
         unless on (namespace, ensemble, member)
           max_over_time(member:zk_member_lag_seconds:synced[5m]) > 3
+        unless on (namespace, ensemble, member)
+          member:zk_member_lag_seconds:placed > 240
       )
     for: 2m
     labels:
@@ -290,6 +314,8 @@ groups:
         )
         unless on (namespace, ensemble, member)
           max_over_time(member:zk_member_lag_seconds:synced[5m]) > 5
+        unless on (namespace, ensemble, member)
+          member:zk_member_lag_seconds:placed > 240
       )
     for: 5m
     labels:

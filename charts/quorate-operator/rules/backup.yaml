@@ -1,4 +1,4 @@
-# By how old the writes are that the backup lacks. One that never had a snapshot counts from when it was wanted on.
+# A backup that never had a snapshot is late from when it was wanted on.
 groups:
   - name: quorate.backup
     rules:
@@ -23,3 +23,23 @@ groups:
           summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} has stopped.
           description: >-
             It lacks the writes of the last {{ $value | humanizeDuration }}. The condition BackupHealthy says why.
+
+      - alert: ZkBackupFailing
+        expr: |
+          max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False"}) == 1
+        for: $(backupFailing.for)
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} fails.
+          description: The condition BackupHealthy says why.
+
+      - alert: ZkBackupUnproven
+        expr: |
+          time() - max by (namespace, ensemble) (zke_backup_proven_at_seconds) > $(backupUnproven.seconds)
+        for: $(backupUnproven.for)
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} is not known to be restorable.
+          description: It was last read back and compared {{ $value | humanizeDuration }} ago.

@@ -27,7 +27,8 @@ groups:
       # The leader disconnects a voter that lags by syncLimit, an observer whose queue is full, and a member that is
       # not in sync within initLimit, and these start over. So the lag of a member on a slow network goes up and down,
       # with gaps, and the member may never be in sync. The median detects that, and ignores short peaks. A member
-      # that synchronizes once may take long, without a warning: it does not start over, and is then in sync.
+      # that synchronizes once may take syncSeconds without a warning. A snapshot that moves has no time limit, so on a
+      # slow network it may never end.
       - alert: ZkVoterSyncLag
         expr: |
           quantile_over_time(0.5, member:zk_member_lag_seconds:placed{role="voter"}[$(voterSyncLag.window)])
@@ -42,6 +43,8 @@ groups:
             )
             unless on (namespace, ensemble, member)
               max_over_time(member:zk_member_lag_seconds:synced[$(voterSyncLag.window)]) > $(voterSyncLag.seconds)
+            unless on (namespace, ensemble, member)
+              member:zk_member_lag_seconds:placed > $(voterSyncLag.syncSeconds)
           )
         for: $(voterSyncLag.for)
         labels:
@@ -65,7 +68,7 @@ groups:
             Voter {{ $labels.member }}{{- with $labels.pod }} ({{ . }}){{ end }} has been {{ $value | humanizeDuration }} behind the leader
             for half of the last $(voterSyncLag.window).
 
-      # An observer that synchronizes once may take long, without a warning, as above.
+      # An observer that synchronizes once may take syncSeconds without a warning, as above.
       - alert: ZkObserverSyncLag
         expr: |
           quantile_over_time(0.5, member:zk_member_lag_seconds:placed{role="observer"}[$(observerSyncLag.window)])
@@ -80,6 +83,8 @@ groups:
             )
             unless on (namespace, ensemble, member)
               max_over_time(member:zk_member_lag_seconds:synced[$(observerSyncLag.window)]) > $(observerSyncLag.seconds)
+            unless on (namespace, ensemble, member)
+              member:zk_member_lag_seconds:placed > $(observerSyncLag.syncSeconds)
           )
         for: $(observerSyncLag.for)
         labels:

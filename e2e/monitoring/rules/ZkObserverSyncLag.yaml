@@ -108,3 +108,20 @@ tests:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 has been 9.9s behind the leader for half of the last 5m: its clients read old data.'
               runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+  - name: the snapshot for one observer on a slow line never ends
+    interval: 30s
+    input_series:
+      - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080",member="32",role="observer"}', values: '0x9 0+30x30'}
+      - {series: 'zk_member_synced{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080",member="32",role="observer"}', values: '1x9 0x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: ZkObserverSyncLag
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: ZkObserverSyncLag
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, ensemble: orders, member: '32', role: observer}
+            exp_annotations:
+              summary: Observer 32 of shop/orders lags behind the leader.
+              description: 'Observer 32 has been 7m 30s behind the leader for half of the last 5m: its clients read old data.'
+              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md

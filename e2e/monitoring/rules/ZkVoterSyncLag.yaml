@@ -141,3 +141,20 @@ tests:
       - eval_time: 10m
         alertname: ZkVoterSyncLag
         exp_alerts: []
+  - name: the snapshot for one voter on a slow line never ends
+    interval: 30s
+    input_series:
+      - {series: 'zk_member_lag_seconds{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080",member="2",role="voter"}', values: '0x9 0+30x30'}
+      - {series: 'zk_member_synced{namespace="shop",ensemble="orders",pod="orders-voter-0",instance="10.0.0.1:8080",member="2",role="voter"}', values: '1x9 0x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: ZkVoterSyncLag
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: ZkVoterSyncLag
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, ensemble: orders, member: '2', role: voter}
+            exp_annotations:
+              summary: Voter 2 of shop/orders lags behind the leader.
+              description: 'Voter 2 has been 4m 30s behind the leader for half of the last 5m.'
+              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
