@@ -31,3 +31,5 @@ monitoring:
     thresholds:
       quorumLost: {for: 30s}
   dashboards: {enabled: true, labels: {grafana_dashboard: "yes"}, folder: Quorate}
+migrationPolicy:
+  enabled: true

@@ -129,6 +129,7 @@ fn preview(
             String::new(),
             "Make sure first:".to_owned(),
             format!("  - Nothing scales {set} back up: pause {}.", owner.unwrap_or("Helm, Argo CD or Flux for it")),
+            "  - The operator's chart has migrationPolicy.enabled, which refuses old pods that start again.".to_owned(),
             "  - spec.config has the old settings for session timeouts, logins, skipACL and TTL nodes.".to_owned(),
         ]);
     }

@@ -526,6 +526,59 @@ metadata:
     helm.sh/chart: quorate-operator-0.2.0
     release: prometheus
 ---
+# Source: quorate-operator/templates/migration-policy.yaml
+# Two servers with one id could elect two leaders. So the pod of an old server whose vote has moved cannot be created,
+# whoever scales its StatefulSet.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: quorate-quorate-operator-migration
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: quorate-operator-0.2.0
+spec:
+  # A missing CRD must not keep the pods of other StatefulSets from starting.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: quorate.dev/v1alpha1
+    kind: ZkEnsemble
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+        - {key: statefulset.kubernetes.io/pod-name, operator: Exists}
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+  validations:
+    - expression: >-
+        !params.?status.?migration.?moved.orValue([]).exists(id,
+        object.metadata.name == params.spec.bootstrap.fromEnsemble.statefulSet + '-' + string(id - 1))
+      messageExpression: >-
+        'ZkEnsemble ' + params.metadata.name + ' has the vote of this server; pause whatever manages its StatefulSet.
+        To go back, run kubectl quorate migrate ' + params.metadata.name + ' --back'
+      reason: Forbidden
+---
+# Source: quorate-operator/templates/migration-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: quorate-quorate-operator-migration
+  labels:
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: quorate-operator-0.2.0
+spec:
+  policyName: quorate-quorate-operator-migration
+  validationActions: [Deny]
+  # Each ensemble in the namespace of the pod.
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+---
 # Source: quorate-operator/templates/tests/operator-works.yaml
 # `helm test`: ensembles can be listed, and an operator renews its Lease.
 apiVersion: v1

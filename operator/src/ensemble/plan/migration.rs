@@ -96,10 +96,13 @@ pub(super) fn keep_stopped(ensemble: &ValidatedEnsemble, observed: &Observed, pl
         ids: BTreeSet::new(),
     });
     let services = observed.old.services.iter();
+    // The admission policy of the chart refuses the old pods of these ids.
+    let moved = spec.record.as_ref().map(|record| record.moved.clone());
     Plan {
         step: stop.or(plan.step),
         migration: Some(MigrationStatus {
             state: MigrationState::Finished,
+            moved: moved.unwrap_or_default(),
             peer_service: spec.peer_service(&observed.old).unwrap_or("").to_owned(),
             services: services.map(|service| service.name.clone()).collect(),
             ..MigrationStatus::default()
