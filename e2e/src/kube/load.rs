@@ -82,6 +82,12 @@ impl Load {
         self.record.lock().map(|r| r.times.len()).unwrap_or(0)
     }
 
+    /// What has been acknowledged so far.
+    pub(super) fn acknowledged_so_far(&self) -> BTreeMap<String, Vec<u8>> {
+        let record = self.record.lock();
+        record.map(|r| r.acknowledged.clone()).unwrap_or_default()
+    }
+
     /// The longest time without an acknowledgement since `from`.
     pub(super) fn longest_gap_since(&self, from: Instant) -> Duration {
         let times = self
@@ -99,9 +105,9 @@ impl Load {
     }
 
     /// Stops the writers and gives what was acknowledged.
-    pub(super) fn finish(self) -> Result<BTreeMap<String, Vec<u8>>> {
+    pub(super) fn finish(mut self) -> Result<BTreeMap<String, Vec<u8>>> {
         self.stop.store(true, Ordering::Relaxed);
-        for writer in self.writers {
+        for writer in self.writers.drain(..) {
             if writer.join().is_err() {
                 bail!("a writer panicked");
             }
@@ -111,6 +117,13 @@ impl Load {
             .lock()
             .map_err(|_| anyhow::anyhow!("a writer panicked"))?;
         Ok(std::mem::take(&mut record.acknowledged))
+    }
+}
+
+impl Drop for Load {
+    /// The writers of a check that has failed must not disturb the next one.
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
     }
 }
 

@@ -10,9 +10,10 @@ use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::losses::victim;
 use super::refusals::set;
-use super::{Bench, READY_LIMIT, as_before, manifest};
+use super::{Bench, CLIENT_PORT, READY_LIMIT, as_before, manifest};
 use crate::cluster::{foreign_kubeconfig, lost};
 use crate::kube::load::Load;
+use crate::kube::reach;
 use crate::kube::zke::{condition, pod_name};
 use crate::peers::wait_for;
 
@@ -46,7 +47,12 @@ pub(super) fn lost_voter_is_replaced(bench: &Bench<'_>) -> Result<String> {
     let pod = pods.iter().find(on_node).map(pod_name);
     let pod = pod.context("a voter on the node")?;
     let id: u64 = pod.rsplit_once('-').context("an ordinal")?.1.parse()?;
-    let load = Load::start(bench.service()?, "/replaced", WRITERS)?;
+    // Through the Service, all writers may be on the lost voter and wait for their own timeout.
+    let survivor = pods
+        .iter()
+        .find(|pod| !on_node(pod))
+        .context("a voter on another node")?;
+    let load = Load::start(reach::pod(survivor, CLIENT_PORT)?, "/replaced", WRITERS)?;
     load.wait_more(WARM, Duration::from_secs(20))?;
     let began = Instant::now();
     let gone = lost::Lost::new(bench.layout, &node)?;
