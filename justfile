@@ -131,9 +131,9 @@ demo-down: harness
 e2e: binaries harness plugin
     {{ e2e }} kube-test
 
-# Run the long end-to-end tests on CLUSTERS clusters at once, with an operator that has failpoints.
-e2e-long clusters="3" *args="": failpoints harness plugin
-    QUORATE_OPERATOR_BIN={{ QUORATE_OPERATOR_BIN }}-failpoints {{ e2e }} kube-test --long --clusters {{ clusters }} {{ args }}
+# Run the long end-to-end tests on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
+e2e-long clusters="3" only="": failpoints harness plugin
+    QUORATE_OPERATOR_BIN={{ QUORATE_OPERATOR_BIN }}-failpoints {{ e2e }} kube-test --long --clusters {{ clusters }} --only {{ quote(only) }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
 bench *args: binaries

@@ -99,7 +99,7 @@ enum Job {
         /// Namespace of the ensemble under test.
         #[arg(long, default_value = NAMESPACE)]
         namespace: String,
-        /// Run only checks whose name contains this text.
+        /// Run only checks whose name contains this text, or one of several texts between `|`.
         #[arg(long, default_value = "")]
         only: String,
         /// Run the long checks instead of the short ones.

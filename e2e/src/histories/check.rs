@@ -3,16 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
 
 use super::{examples, record};
-use crate::cache;
 use crate::progress::Progress;
-use crate::shell;
 use crate::tools::go_compiler;
 
 const SOURCES: [(&str, &str); 3] = [
@@ -20,8 +16,6 @@ const SOURCES: [(&str, &str); 3] = [
     ("go.sum", include_str!("../../histories/go.sum")),
     ("main.go", include_str!("../../histories/main.go")),
 ];
-
-const BUILD_LIMIT: Duration = Duration::from_secs(300);
 
 /// What the checker says about one history.
 #[derive(Debug, Deserialize)]
@@ -45,7 +39,7 @@ impl Checker {
     /// # Errors
     /// When there is no Go, or it takes bad histories for good ones.
     pub(super) fn ready(progress: &Progress, scratch: &Path) -> Result<Self> {
-        let checker = Self(build(progress)?);
+        let checker = Self(go_compiler::build(progress, "histories", &SOURCES)?);
         let good = examples::good().into_iter().map(|example| (example, true));
         let bad = examples::bad().into_iter().map(|example| (example, false));
         for ((name, operations), is_good) in good.chain(bad) {
@@ -90,44 +84,4 @@ impl Checker {
         }
         Ok(verdict)
     }
-}
-
-fn build(progress: &Progress) -> Result<PathBuf> {
-    let mut digest = Sha256::new();
-    for (name, content) in SOURCES {
-        digest.update(name);
-        digest.update(content);
-    }
-    let key: String = digest
-        .finalize()
-        .iter()
-        .take(6)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    let directory = cache::directory()?.join(format!("bin/histories-{key}"));
-    let program = directory.join("histories");
-    if program.is_file() {
-        return Ok(program);
-    }
-    let go = go_compiler::ensure(progress)?;
-    fs::create_dir_all(&directory)?;
-    for (name, content) in SOURCES {
-        fs::write(directory.join(name), content)?;
-    }
-    let partial = directory.join("partial");
-    let mut command = Command::new(go);
-    command
-        .args(["build", "-trimpath", "-o"])
-        .arg(&partial)
-        .arg(".")
-        .current_dir(&directory)
-        .env("GOTOOLCHAIN", "local")
-        .env("GOFLAGS", "-mod=readonly")
-        .env("GOWORK", "off")
-        .env_remove("GOROOT");
-    let log = directory.join("build.log");
-    let what = "compiling the checker of histories";
-    shell::run_logged(progress, what, &mut command, &log, BUILD_LIMIT)?;
-    fs::rename(partial, &program)?;
-    Ok(program)
 }

@@ -10,6 +10,7 @@ mod chart;
 mod clients;
 mod credentials;
 mod deletion;
+mod disasters;
 mod disks;
 mod docs;
 mod failpoints;
@@ -58,17 +59,16 @@ use serde_json::{Value, json};
 use self::parallel::Claims;
 pub use self::parallel::run_on_clusters;
 use super::zke::Zke;
-use super::{Kubectl, demo, prepare, reach};
+use super::{CLIENT_PORT, Kubectl, demo, prepare, reach};
 use crate::cluster::{self, Layout};
 use crate::peers::{apache, programs};
 use crate::progress::Progress;
-use crate::tools::debian;
+use crate::tools::{debian, minio};
 
 /// The namespace of the ensemble under test where none is given.
 pub const NAMESPACE: &str = "quorate-e2e";
 
 const ENSEMBLE: &str = "e2e";
-const CLIENT_PORT: u16 = 2181;
 const ADMIN_PORT: u16 = 8080;
 const READY_LIMIT: Duration = Duration::from_secs(180);
 
@@ -216,6 +216,26 @@ const LONG_CHECKS: &[Check] = &[
         "no alerts in half an hour of work",
         alerts::quiet::planned_work_is_quiet,
     ),
+    (
+        "alerts about the store of a backup",
+        alerts::store::stores_fail,
+    ),
+    (
+        "a large backup in S3 is restored",
+        disasters::large_tree_in_s3,
+    ),
+    (
+        "a large backup on a volume is restored",
+        disasters::large_tree_on_a_volume,
+    ),
+    (
+        "a backup is restored exactly, or refused",
+        disasters::restore_is_exact_or_refused,
+    ),
+    (
+        "a subtree of a backup is restored beside locks",
+        subtree::comes_back_beside_locks,
+    ),
     ("a node fails and returns", losses::node_is_lost),
     ("a node fails without clients", idle::node_is_lost),
     (
@@ -293,7 +313,7 @@ const LONG_CHECKS: &[Check] = &[
 pub struct Choice {
     /// Namespace of the ensemble under test: with one each, several runs get along on one cluster.
     pub namespace: String,
-    /// Those whose name contains this.
+    /// Those whose name contains this, or one of its parts between `|`.
     pub only: String,
     /// The long ones instead of the others.
     pub long: bool,
@@ -303,7 +323,8 @@ pub struct Choice {
 
 impl Choice {
     fn among(&self, checks: &[Check]) -> VecDeque<Check> {
-        let chosen = checks.iter().filter(|(name, _)| name.contains(&self.only));
+        let is_chosen = |name: &str| self.only.split('|').any(|part| name.contains(part));
+        let chosen = checks.iter().filter(|(name, _)| is_chosen(name));
         chosen.copied().collect()
     }
 }
@@ -346,6 +367,8 @@ fn fetch_programs(progress: &Progress, choice: &Choice) -> Result<()> {
     if choice.long {
         debian::prometheus(progress)?;
         apache::old_jars()?;
+        minio::program()?;
+        programs::locking(progress)?;
     }
     programs::bring()?;
     Ok(())

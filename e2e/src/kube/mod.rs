@@ -14,10 +14,13 @@ mod install;
 mod kubectl;
 mod load;
 mod lock;
+mod locks;
 mod object_store;
 mod old_ensemble;
 mod prometheus;
 mod reach;
+mod s3;
+mod small_disk;
 mod zke;
 
 pub use kubectl::Kubectl;
@@ -31,6 +34,8 @@ use crate::progress::Progress;
 
 /// Where the operator runs.
 const OPERATOR_NAMESPACE: &str = "quorate-system";
+
+const CLIENT_PORT: u16 = 2181;
 
 /// A cluster with the operator on it.
 #[derive(Debug)]

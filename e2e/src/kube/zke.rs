@@ -1,12 +1,13 @@
 //! A ZkEnsemble as its status shows it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::Kubectl;
+use super::{CLIENT_PORT, Kubectl, reach};
 use crate::progress::{Look, Progress};
 
 /// An ensemble on a cluster.
@@ -36,6 +37,12 @@ impl Zke<'_> {
             let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
             Ok(Look::Waiting(text.unwrap_or("no status yet").to_owned()))
         })
+    }
+
+    /// The address of its client Service.
+    pub(super) fn client_address(&self) -> Result<SocketAddr> {
+        let service = format!("{}-client", self.name);
+        reach::service(self.kubectl, self.namespace, &service, CLIENT_PORT)
     }
 
     /// The voters' pods, by name.

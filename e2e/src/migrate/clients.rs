@@ -2,7 +2,7 @@
 //! doing it was when they lost a connection.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
@@ -10,6 +10,7 @@ use serde::Deserialize;
 use tempfile::NamedTempFile;
 
 use crate::peers::{Ensemble, Kind, programs};
+use crate::shell;
 
 /// Clients of each program.
 const CLIENTS: usize = 6;
@@ -21,7 +22,7 @@ const LATE_MS: u64 = 5_000;
 /// A running program.
 #[derive(Debug)]
 pub(crate) struct Program {
-    name: &'static str,
+    pub(crate) name: &'static str,
     child: Child,
     stdout: BufReader<ChildStdout>,
     /// What its clients say of their connections.
@@ -30,11 +31,16 @@ pub(crate) struct Program {
 
 /// What a program prints at its end.
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Report {
     pub(crate) operations: u64,
     pub(crate) events: u64,
     /// When (ms since 1970), and the port of the server.
+    #[serde(default)]
     lost: Vec<(f64, u16)>,
+    /// Of programs that go on in a new session; for the others that is an error.
+    #[serde(default)]
+    pub(crate) sessions_lost: usize,
     errors: Vec<String>,
 }
 
@@ -44,12 +50,21 @@ impl Program {
     /// # Errors
     /// When a program is not to be had or does not connect.
     pub(crate) fn start_all(connect: &str) -> Result<Vec<Self>> {
+        Self::start(programs::migrating()?, connect, CLIENTS)
+    }
+
+    /// The same for these programs, with so many clients each.
+    pub(crate) fn start(
+        commands: Vec<(&'static str, Command)>,
+        connect: &str,
+        clients: usize,
+    ) -> Result<Vec<Self>> {
         let mut programs = Vec::new();
-        for (name, mut command) in programs::migrating()? {
+        for (name, mut command) in commands {
             let log = NamedTempFile::new()?;
             let mut child = command
                 .arg(connect)
-                .arg(CLIENTS.to_string())
+                .arg(clients.to_string())
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(log.reopen()?)
@@ -67,7 +82,12 @@ impl Program {
         for program in &mut programs {
             let mut line = String::new();
             program.stdout.read_line(&mut line)?;
-            ensure!(line.trim() == "ready", "{} says {line:?}", program.name);
+            ensure!(
+                line.trim() == "ready",
+                "{} says {line:?}: {}",
+                program.name,
+                shell::log_tail(program.log.path())
+            );
         }
         Ok(programs)
     }

@@ -37,7 +37,10 @@ pub fn java_sources() -> PathBuf {
 /// # Errors
 /// When there is no Maven, or it fails.
 pub fn jars() -> Result<PathBuf> {
-    fetch(VERSION, &java_sources().join("pom.xml"))
+    fetch(
+        &format!("apache-{VERSION}"),
+        &java_sources().join("pom.xml"),
+    )
 }
 
 /// The same for [`OLD_VERSION`].
@@ -45,21 +48,32 @@ pub fn jars() -> Result<PathBuf> {
 /// # Errors
 /// As [`jars`].
 pub fn old_jars() -> Result<PathBuf> {
-    fetch(OLD_VERSION, &java_sources().join("old/pom.xml"))
+    fetch(
+        &format!("apache-{OLD_VERSION}"),
+        &java_sources().join("old/pom.xml"),
+    )
 }
 
-fn fetch(version: &str, pom: &Path) -> Result<PathBuf> {
+/// The same for Curator, with Apache's client.
+///
+/// # Errors
+/// As [`jars`].
+pub fn curator_jars() -> Result<PathBuf> {
+    fetch("curator", &java_sources().join("curator/pom.xml"))
+}
+
+fn fetch(name: &str, pom: &Path) -> Result<PathBuf> {
     let _one_at_a_time = FETCH
         .lock()
         .map_err(|_| anyhow!("a fetch of the jars panicked"))?;
-    let directory = cache::directory()?.join(format!("apache-{version}"));
+    let directory = cache::directory()?.join(name);
     let complete = directory.join(COMPLETE);
     let wanted = fs::read_to_string(pom)?;
     if fs::read_to_string(&complete).is_ok_and(|fetched| fetched == wanted) {
         return Ok(directory);
     }
     fs::create_dir_all(&directory)?;
-    maven::copy_dependencies(pom, &directory).context("cannot fetch Apache ZooKeeper")?;
+    maven::copy_dependencies(pom, &directory).with_context(|| format!("cannot fetch {name}"))?;
     fs::write(&complete, wanted)?;
     Ok(directory)
 }

@@ -10,10 +10,18 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 
 use super::apache;
+use crate::progress::Progress;
+use crate::tools::go_compiler;
 use crate::{cache, shell};
 
 /// Name of the Rust program beside the hand tool's binary.
 const RUST_PROGRAM: &str = "quorate-e2e-client";
+
+const GO_LOCKS: [(&str, &str); 3] = [
+    ("go.mod", include_str!("../../clients/go-locks/go.mod")),
+    ("go.sum", include_str!("../../clients/go-locks/go.sum")),
+    ("main.go", include_str!("../../clients/go-locks/main.go")),
+];
 
 /// What one program reported.
 #[derive(Debug)]
@@ -73,6 +81,23 @@ pub fn migrating() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
+/// Returns a command for each program whose clients take turns with a lock; the connect string and the number of
+/// clients are to be added.
+///
+/// # Errors
+/// As [`commands`], and when there is no Go.
+pub fn locking(progress: &Progress) -> Result<Vec<(&'static str, Command)>> {
+    let go = go_compiler::build(progress, "go-locks", &GO_LOCKS)?;
+    Ok(vec![
+        ("kazoo", kazoo("kazoo_locks.py")?),
+        (
+            "Curator",
+            java_with(&apache::curator_jars()?, "curator/Locks.java"),
+        ),
+        ("Go", Command::new(go)),
+    ])
+}
+
 /// Returns a command for each program whose clients stay with one server; the connect string and the
 /// number of clients are to be added.
 ///
@@ -119,14 +144,18 @@ fn kazoo(script: &str) -> Result<Command> {
 }
 
 fn java(source: &str) -> Result<Command> {
+    Ok(java_with(&apache::jars()?, source))
+}
+
+fn java_with(jars: &Path, source: &str) -> Command {
     let mut command = Command::new("java");
     let logback = apache::java_sources().join("logback.xml");
     command
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
         .arg("-cp")
-        .arg(apache::class_path()?)
+        .arg(jars.join("*"))
         .arg(apache::java_sources().join(source));
-    Ok(command)
+    command
 }
 
 /// Runs every program against `connect`, one after the other.

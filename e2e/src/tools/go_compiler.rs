@@ -1,4 +1,4 @@
-//! Finds a Go compiler that can build Kubernetes, or gets one.
+//! Finds a Go compiler that can build Kubernetes, or gets one; and compiles our Go programs.
 //!
 //! Debian 12 has Go 1.19, which is too old; but Go's own releases are also modules of the module
 //! proxy, so that the old compiler can download the new one as it downloads any module. That is
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use crate::cache;
 use crate::progress::Progress;
@@ -25,6 +26,52 @@ const OLDEST: (u32, u32) = (1, 24);
 const RELEASE: &str = "1.24.13";
 
 const INSTALL_LIMIT: Duration = Duration::from_secs(900);
+
+const BUILD_LIMIT: Duration = Duration::from_secs(300);
+
+/// Compiles a program from these files and their contents, unless the cache has it.
+///
+/// # Errors
+/// When there is no compiler, or it fails.
+pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Result<PathBuf> {
+    let mut digest = Sha256::new();
+    for (file, content) in sources {
+        digest.update(file);
+        digest.update(content);
+    }
+    let key: String = digest
+        .finalize()
+        .iter()
+        .take(6)
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    let directory = cache::directory()?.join(format!("bin/{name}-{key}"));
+    let program = directory.join(name);
+    if program.is_file() {
+        return Ok(program);
+    }
+    let go = ensure(progress)?;
+    fs::create_dir_all(&directory)?;
+    for (file, content) in sources {
+        fs::write(directory.join(file), content)?;
+    }
+    let partial = directory.join("partial");
+    let mut command = Command::new(go);
+    command
+        .args(["build", "-trimpath", "-o"])
+        .arg(&partial)
+        .arg(".")
+        .current_dir(&directory)
+        .env("GOTOOLCHAIN", "local")
+        .env("GOFLAGS", "-mod=readonly")
+        .env("GOWORK", "off")
+        .env_remove("GOROOT");
+    let log = directory.join("build.log");
+    let what = &format!("compiling {name}");
+    shell::run_logged(progress, what, &mut command, &log, BUILD_LIMIT)?;
+    fs::rename(partial, &program)?;
+    Ok(program)
+}
 
 /// Returns a compiler that is new enough for most.
 ///

@@ -23,6 +23,8 @@ pub mod kerberos;
 pub mod kubernetes;
 /// Jars.
 pub mod maven;
+/// An S3 server.
+pub mod minio;
 /// Debian's daemons, unpacked into the cache.
 pub mod package_root;
 

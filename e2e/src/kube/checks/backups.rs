@@ -13,6 +13,7 @@ use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
 use crate::kube::object_store::RefusingStore;
 use crate::kube::reach;
+use crate::kube::s3::{BUCKET, S3};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::client::flags;
 use crate::peers::tree::{self, Tree};
@@ -30,11 +31,8 @@ const RUNS_LIMIT: Duration = Duration::from_secs(60);
 /// Until everything of an ensemble is gone.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// The Secret with the credentials.
-const SECRET: &str = "e2e-quorate-backup";
-
 /// The claim of the volume with backups.
-const CLAIM: &str = "backups";
+pub(super) const CLAIM: &str = "backups";
 
 /// Nodes that are written.
 const NODES: usize = 50;
@@ -73,8 +71,7 @@ pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
 pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
     // The checks run on this node.
     let store = RefusingStore::start(bench.layout.node(1)?.address().parse()?)?;
-    secret(bench, &store.credentials())?;
-    let place = json!({ "url": "s3://backups/wrong", "credentialsSecretName": SECRET });
+    let place = in_bucket(bench, "wrong", &store.credentials())?;
     let before = uids(&bench.zke.pods()?);
     let mut backed_up = manifest();
     set(&mut backed_up, "/spec/backup", place.clone())?;
@@ -117,15 +114,22 @@ pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
     Ok(format!("{of_backup}\n      {}", of_restore?))
 }
 
-fn secret(bench: &Bench<'_>, credentials: &Value) -> Result<()> {
+/// The spec of a backup in a folder of this store.
+pub(super) fn in_s3(bench: &Bench<'_>, folder: &str, store: &S3) -> Result<Value> {
+    in_bucket(bench, folder, &store.credentials())
+}
+
+/// Creates a Secret with the credentials, and returns the spec of a backup with it.
+fn in_bucket(bench: &Bench<'_>, folder: &str, credentials: &Value) -> Result<Value> {
+    let name = format!("{folder}-quorate-backup");
     let secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": { "name": SECRET },
+        "metadata": { "name": name },
         "stringData": credentials,
     });
     bench.zke.kubectl.apply(bench.zke.namespace, &secret)?;
-    Ok(())
+    Ok(json!({ "url": format!("s3://{BUCKET}/{folder}"), "credentialsSecretName": name }))
 }
 
 /// Waits until a container of a pod has been started, and gives the moment.
@@ -187,7 +191,7 @@ pub(super) fn with_name(zke: &Zke<'_>, voters: i32) -> Result<Value> {
 }
 
 /// Creates an ensemble that begins with the backup in this place.
-fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
+pub(super) fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
     let mut ensemble = with_name(zke, voters)?;
     set(
         &mut ensemble,
@@ -200,9 +204,7 @@ fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
 
 /// Writes through the client Service; returns the tree as it is then.
 fn write(zke: &Zke<'_>) -> Result<Tree> {
-    let service = format!("{}-client", zke.name);
-    let service = reach::service(zke.kubectl, zke.namespace, &service, CLIENT_PORT)?;
-    let mut client = reach::client(service)?;
+    let mut client = reach::client(zke.client_address()?)?;
     client.create("/kept", b"", flags::PERSISTENT)?;
     for number in 0..NODES {
         client.create(&format!("/kept/{number}"), b"data", flags::PERSISTENT)?;

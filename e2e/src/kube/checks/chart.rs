@@ -1,4 +1,5 @@
-//! An ensemble by its chart: installed, written and read by `helm test`, and uninstalled; its volume stays.
+//! An ensemble by its chart: installed, written and read by `helm test`, and uninstalled. A release of another
+//! name has its data.
 
 use std::time::Duration;
 
@@ -7,8 +8,9 @@ use serde_json::Value;
 
 use super::{Bench, READY_LIMIT};
 use crate::kube::install::helm;
-use crate::kube::repository_file;
 use crate::kube::zke::{Zke, pod_name};
+use crate::kube::{reach, repository_file};
+use crate::peers::client::flags;
 use crate::peers::wait_for;
 
 /// A namespace of its own.
@@ -32,18 +34,22 @@ pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
         .and_then(Value::as_str)
         .context("a pod with an image")?;
     let chart = repository_file("charts/quorate-ensemble");
-    let notes = helm(kubectl, |command| {
-        command
-            .args(["install", RELEASE])
-            .arg(&chart)
-            .args([
-                "--namespace",
-                NAMESPACE,
-                "--set",
-                "spec.voters.replicas=1,spec.voters.storage.size=1Gi",
-            ])
-            .args(["--set-string", &format!("test.image={image}")]);
-    })?;
+    let install = |release: &str, more: &[&str]| {
+        helm(kubectl, |command| {
+            command
+                .args(["install", release])
+                .args(more)
+                .arg(&chart)
+                .args([
+                    "--namespace",
+                    NAMESPACE,
+                    "--set",
+                    "spec.voters.replicas=1,spec.voters.storage.size=1Gi",
+                ])
+                .args(["--set-string", &format!("test.image={image}")]);
+        })
+    };
+    let notes = install(RELEASE, &[])?;
     ensure!(notes.contains(&format!("helm test {RELEASE}")), "{notes}");
     let zke = Zke {
         kubectl,
@@ -55,6 +61,9 @@ pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
         command.args(["test", RELEASE, "--namespace", NAMESPACE, "--timeout", "3m"]);
     })?;
     ensure!(tested.contains("Succeeded"), "{tested}");
+    let mut client = reach::client(zke.client_address()?)?;
+    client.create("/kept", b"data", flags::PERSISTENT)?;
+    client.close()?;
     helm(kubectl, |command| {
         command.args(["uninstall", RELEASE, "--namespace", NAMESPACE]);
     })?;
@@ -67,6 +76,10 @@ pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
     let volumes = volumes.pointer("/items").and_then(Value::as_array);
     let volumes = volumes.context("a list of volumes")?.len();
     ensure!(volumes == 1, "{volumes} volumes are there");
+    install("renamed", &["--set", &format!("name={RELEASE}")])?;
+    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let (kept, _) = reach::client(zke.client_address()?)?.get("/kept", false)?;
+    ensure!(kept.as_deref() == Some(b"data"), "/kept has {kept:?}");
     kubectl.run(&["delete", "namespace", NAMESPACE])?;
-    Ok("written and read by helm test; the volume stayed".to_owned())
+    Ok("written and read by helm test; a release of another name has the data".to_owned())
 }

@@ -17,10 +17,10 @@ use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::lock::Lock;
+use crate::kube::locks::Locks;
 use crate::kube::old_ensemble::{NAME, OldEnsemble, SERVERS};
 use crate::kube::zke::Zke;
-use crate::kube::{OPERATOR_NAMESPACE, reach};
-use crate::migrate::clients::Program;
+use crate::kube::{OPERATOR_NAMESPACE, install, reach};
 use crate::peers::{apache, four_letter, tree, wait_for};
 
 /// Longest time without a write, where nothing fails.
@@ -74,6 +74,7 @@ fn run(
         name: "orders",
     };
     let bench = &Bench { zke, ..*bench };
+    install::migration_policy(kubectl)?;
     OldEnsemble { jars, is_dynamic }.create(kubectl, namespace, image)?;
     let outcome = migrate(bench, course).map_err(|error| {
         let events = plugin(bench, &["events", bench.zke.name]);
@@ -102,7 +103,7 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
     bench.progress.say("the old servers serve");
     let service = reach::service(kubectl, namespace, NAME, CLIENT_PORT)?;
     let lock = Lock::start(service)?;
-    let programs = Program::start_all(&service.to_string())?;
+    let locks = Locks::start(bench.progress, service)?;
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
     let moved = follow(bench).and_then(|()| match course {
@@ -114,13 +115,8 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
     let written = load.finish()?;
     let faults = ended?;
     let turns = lock.finish()?;
-    let mut operations = 0;
-    for program in programs {
-        let report = program.finish();
-        let report = report.with_context(|| format!("writes were at most {gap:?} apart"))?;
-        ensure!(report.events > 0, "no watch fired");
-        operations += report.operations;
-    }
+    let others = locks.finish();
+    let others = others.with_context(|| format!("writes were at most {gap:?} apart"))?;
     ensure!(faults > 0 || gap < GAP_LIMIT, "no write for {gap:?}");
     ensure!(
         course != Course::WithFaults || faults >= FAULTS_MIN,
@@ -135,8 +131,7 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
     }
     refused(bench, &["migrate", name, "--back", "--yes"], "is finished")?;
     Ok(format!(
-        "{} writes, at most {} ms apart; {turns} turns of a lock and {operations} operations of kazoo and Apache's \
-         client in sessions that lasted; {faults} faults",
+        "{} writes, at most {} ms apart; {others}, ours {turns}; {faults} faults",
         written.len(),
         gap.as_millis()
     ))
@@ -219,6 +214,7 @@ fn switch(bench: &Bench<'_>) -> Result<()> {
     };
     go(&[])?;
     ensure!(old_servers(bench).is_err(), "the old servers run");
+    old_pods_are_refused(bench)?;
     go(&["--back"])?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
         let preview = plugin(bench, &["migrate", bench.zke.name, "--dry-run"]);
@@ -226,6 +222,31 @@ fn switch(bench: &Bench<'_>) -> Result<()> {
         preview.contains(", leader, ").then_some(()).ok_or(preview)
     })?;
     go(&[])
+}
+
+/// Asks for each old pod as its StatefulSet would.
+fn old_pods_are_refused(bench: &Bench<'_>) -> Result<()> {
+    let Zke {
+        kubectl, namespace, ..
+    } = bench.zke;
+    let old = kubectl.get(namespace, &["statefulset", NAME])?;
+    let create = |name: String| {
+        kubectl.would_create(&json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": name, "namespace": namespace, "labels": {"statefulset.kubernetes.io/pod-name": name}},
+            "spec": {"containers": [{"name": NAME, "image": old.pointer("/spec/template/spec/containers/0/image")}]},
+        }))
+    };
+    for ordinal in 0..SERVERS {
+        let answer =
+            create(format!("{NAME}-{ordinal}")).unwrap_or_else(|error| format!("{error:#}"));
+        ensure!(
+            answer.contains("orders has the vote of this server"),
+            "{answer}"
+        );
+    }
+    create("other-0".to_owned()).map(drop)
 }
 
 /// Ends the migration and deletes the old StatefulSet. Its Service goes on.
@@ -239,6 +260,7 @@ fn finish(bench: &Bench<'_>, load: &Load) -> Result<()> {
         bench,
         &["migrate", name, "--finish", "--yes", "--timeout-s", "180"],
     )?;
+    old_pods_are_refused(bench)?;
     kubectl.run(&["delete", "statefulset", NAME, "--namespace", namespace])?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let object = bench.zke.get()?;

@@ -11,8 +11,9 @@ use zk_wire::client::{CreateOp, CreateRequest, MultiOp, MultiResult};
 use super::backups::{UPLOADED_LIMIT, delete, on_volume, with_name, with_volume};
 use super::plugin::{plugin, refused};
 use super::refusals::set;
-use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use super::{Bench, READY_LIMIT};
 use crate::kube::load::Load;
+use crate::kube::locks::Locks;
 use crate::kube::reach;
 use crate::kube::zke::Zke;
 use crate::peers::client::flags;
@@ -30,6 +31,21 @@ const SEQUENTIAL: i32 = 2;
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) fn comes_back(bench: &Bench<'_>) -> Result<String> {
+    on_an_ensemble(bench, |service| lose_and_restore(bench, service))
+}
+
+pub(super) fn comes_back_beside_locks(bench: &Bench<'_>) -> Result<String> {
+    on_an_ensemble(bench, |service| {
+        let locks = Locks::start(bench.progress, service)?;
+        let restored = lose_and_restore(bench, service)?;
+        Ok(format!("{restored}; {}", locks.finish()?))
+    })
+}
+
+fn on_an_ensemble(
+    bench: &Bench<'_>,
+    work: impl FnOnce(SocketAddr) -> Result<String>,
+) -> Result<String> {
     with_volume(bench, || {
         let zke = Zke {
             name: "shop",
@@ -42,8 +58,7 @@ pub(super) fn comes_back(bench: &Bench<'_>) -> Result<String> {
         wait_for("a backup", UPLOADED_LIMIT, || {
             plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
         })?;
-        let service = reach::service(zke.kubectl, zke.namespace, "shop-client", CLIENT_PORT)?;
-        let said = lose_and_restore(bench, service);
+        let said = work(zke.client_address()?);
         delete(&zke)?;
         said
     })

@@ -15,6 +15,8 @@ pub(super) mod lag;
 pub(super) mod operator;
 /// Half an hour of work that was planned.
 pub(super) mod quiet;
+/// Object stores of backups that fail.
+pub(super) mod store;
 /// A zone that is cut off.
 pub(super) mod zone;
 

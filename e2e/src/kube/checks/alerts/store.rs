@@ -1,0 +1,146 @@
+//! The object store of a backup fails for ten minutes. Four ensembles have a store each, with another fault.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use super::{Expected, MINUTE, Watch};
+use crate::kube::checks::backups::{UPLOADED_LIMIT, begin, delete, in_s3, with_name};
+use crate::kube::checks::broken_pods::{Said, wait_said};
+use crate::kube::checks::disasters::{check_writes, wait_proven};
+use crate::kube::checks::plugin::plugin;
+use crate::kube::checks::refusals::set;
+use crate::kube::checks::{Bench, READY_LIMIT};
+use crate::kube::load::Load;
+use crate::kube::locks::Locks;
+use crate::kube::reach;
+use crate::kube::s3::{S3, StoreFault};
+use crate::kube::zke::Zke;
+
+const FAULTS: [(&str, StoreFault); 4] = [
+    ("away", StoreFault::Away),
+    ("slow", StoreFault::Slow),
+    ("denied", StoreFault::WrongCredentials),
+    ("full", StoreFault::Full),
+];
+
+const FAULT_TIME: Duration = Duration::from_secs(600);
+
+/// Until the condition says so: an upload is due, and a slow one times out.
+const NOTICED_LIMIT: Duration = Duration::from_secs(360);
+
+/// For how long the condition has to be false.
+const ALERT_FOR: Duration = Duration::from_secs(300);
+
+/// Longest time without a write.
+const GAP_LIMIT: Duration = Duration::from_secs(5);
+
+/// An ensemble under load, and its store.
+struct Case<'a> {
+    zke: Zke<'a>,
+    fault: StoreFault,
+    store: S3,
+    place: Value,
+    load: Load,
+}
+
+/// Writes go on, the condition and the alert say so, and the backup catches up.
+pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> {
+    let cases = FAULTS
+        .iter()
+        .map(|(name, fault)| Case::start(bench, name, *fault));
+    let mut cases = cases.collect::<Result<Vec<_>>>()?;
+    let watch = Watch::start(bench)?;
+    let first = cases.first().map(|case| case.zke.client_address());
+    let locks = first
+        .map(|address| Locks::start(bench.progress, address?))
+        .transpose()?;
+
+    let began = Instant::now();
+    for case in &mut cases {
+        case.store.fail(case.fault)?;
+    }
+    let failed = Instant::now();
+    let mut told = Vec::new();
+    for case in &cases {
+        watch.fires(&case.alert(&watch), failed, NOTICED_LIMIT + ALERT_FOR)?;
+        told.push(case.condition()?);
+    }
+    thread::sleep(FAULT_TIME.saturating_sub(failed.elapsed()));
+
+    for case in &mut cases {
+        case.store.repair(case.fault)?;
+    }
+    let repaired = Instant::now();
+    for case in &cases {
+        watch.ends(&case.alert(&watch), repaired, 3 * MINUTE)?;
+        let gap = case.load.longest_gap_since(began);
+        ensure!(gap < GAP_LIMIT, "{}: no write for {gap:?}", case.zke.name);
+    }
+    told.push(format!(
+        "all alerts ended within {:.0} s",
+        repaired.elapsed().as_secs_f32()
+    ));
+    watch.nothing_but(&["ZkBackupFailing"])?;
+    told.extend(locks.map(Locks::finish).transpose()?);
+    for case in cases {
+        told.push(case.has_caught_up(bench)?);
+    }
+    Ok(told.join("\n      "))
+}
+
+impl<'a> Case<'a> {
+    fn start(bench: &Bench<'a>, name: &'a str, fault: StoreFault) -> Result<Self> {
+        let zke = Zke {
+            name,
+            ..bench.zke.clone()
+        };
+        let store = S3::start(bench.layout.node(1)?.address().parse()?)?;
+        let place = in_s3(bench, name, &store)?;
+        let mut manifest = with_name(&zke, 1)?;
+        set(&mut manifest, "/spec/backup", place.clone())?;
+        zke.kubectl.apply(zke.namespace, &manifest)?;
+        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        wait_proven(&zke, UPLOADED_LIMIT)?;
+        let load = Load::start(zke.client_address()?, "/load", 1)?;
+        Ok(Self {
+            zke,
+            fault,
+            store,
+            place,
+            load,
+        })
+    }
+
+    fn alert(&self, watch: &Watch<'_>) -> Expected {
+        watch.expected("ZkBackupFailing", "warning", &[("ensemble", self.zke.name)])
+    }
+
+    fn condition(&self) -> Result<String> {
+        let said = Said {
+            kind: "BackupHealthy",
+            reason: "BackupFailed",
+            words: &["s3://backups/"],
+        };
+        let said = wait_said(&self.zke, &said, MINUTE, Instant::now())?;
+        Ok(format!("{:?}: {said}", self.fault))
+    }
+
+    /// A restore has all writes, also those of the time without a store.
+    fn has_caught_up(self, bench: &Bench<'_>) -> Result<String> {
+        let (zke, written) = (&self.zke, self.load.finish()?);
+        plugin(bench, &["backup", zke.name])?;
+        delete(zke)?;
+        begin(zke, 1, &self.place)?;
+        zke.wait_ready(bench.progress, READY_LIMIT)?;
+        check_writes(&mut reach::client(zke.client_address()?)?, &written)?;
+        delete(zke)?;
+        Ok(format!(
+            "{:?}: all {} writes restored",
+            self.fault,
+            written.len()
+        ))
+    }
+}

@@ -1,0 +1,102 @@
+//! The volumes of the harness's own cluster as directories, and small file systems of memory that can be filled.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use rustix::fs::statvfs;
+use rustix::mount::{UnmountFlags, unmount};
+use serde_json::Value;
+
+use super::zke::Zke;
+use crate::cluster::Layout;
+use crate::shell;
+
+/// Size of the file system.
+const SIZE: &str = "1g";
+
+/// The file that takes the room.
+const BALLAST: &str = "ballast";
+
+/// What is written at once.
+const STEP_BYTES: usize = 16 << 20;
+
+/// Between two of these.
+const STEP_PAUSE: Duration = Duration::from_millis(500);
+
+/// Where the volume of a claim is on this machine.
+pub(super) fn volume_of(layout: &Layout, zke: &Zke<'_>, claim: &str) -> Result<PathBuf> {
+    let (kubectl, namespace) = (zke.kubectl, zke.namespace);
+    let claim = kubectl.get(namespace, &["pvc", claim])?;
+    let name = claim.pointer("/spec/volumeName").and_then(Value::as_str);
+    let volume = kubectl.get(
+        namespace,
+        &["pv", name.context("a claim without a volume")?],
+    )?;
+    let path = volume.pointer("/spec/local/path").and_then(Value::as_str);
+    let path = PathBuf::from(path.context("a volume without a path")?);
+    ensure!(
+        path.starts_with(layout.volumes()),
+        "{} is no volume of the harness",
+        path.display()
+    );
+    Ok(path)
+}
+
+/// A small file system in the place of a directory, until this is dropped.
+pub(super) struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    pub(super) fn new(place: &Path) -> Result<Self> {
+        let of = fs::metadata(place)?;
+        let options = format!(
+            "size={SIZE},mode={:o},uid={},gid={}",
+            of.mode() & 0o7777,
+            of.uid(),
+            of.gid()
+        );
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", &options, "quorate-small"]);
+        shell::run(mount.arg(place))?;
+        Ok(Self(place.to_owned()))
+    }
+
+    /// Gives back the room that [`Self::fill`] took.
+    pub(super) fn free(&self) -> Result<()> {
+        Ok(fs::remove_file(self.0.join(BALLAST))?)
+    }
+
+    /// Fills it step by step, until so much of it is left.
+    pub(super) fn fill(&self, left_per_mille: u64) -> Result<()> {
+        let mut file = File::create(self.0.join(BALLAST))?;
+        let step = vec![1; STEP_BYTES];
+        loop {
+            let now = statvfs(&self.0)?;
+            let left = now.f_blocks * left_per_mille / 1000;
+            let room = now.f_bavail.saturating_sub(left) * now.f_frsize;
+            if room == 0 {
+                return Ok(());
+            }
+            let next = step.len().min(usize::try_from(room)?);
+            match file.write_all(step.get(..next).unwrap_or(&step)) {
+                // Somebody else took the last of it.
+                Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(()),
+                other => other?,
+            }
+            std::thread::sleep(STEP_PAUSE);
+        }
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        // A pod may still have it: only the place is what it was.
+        if let Err(error) = unmount(&self.0, UnmountFlags::DETACH) {
+            eprintln!("{} stays mounted: {error}", self.0.display());
+        }
+    }
+}
