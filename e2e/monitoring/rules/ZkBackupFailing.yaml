@@ -20,3 +20,11 @@ tests:
               summary: The backup of shop/orders fails.
               description: The condition BackupHealthy says why.
               runbook_url: https://quorate.dev/docs/runbooks/ZkBackupFailing.md
+  - name: the first backup takes long
+    interval: 1m
+    input_series:
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="BackupHealthy",status="Unknown",reason="BackupStarting"}', values: '1x10'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: ZkBackupFailing
+        exp_alerts: []

@@ -1,16 +1,15 @@
 rule_files: [../../../deploy/monitoring/rules.yaml]
 evaluation_interval: 5m
 tests:
-  - name: one backup is proven each day, and another only once
+  - name: the last proof was 47 hours before the start
     interval: 5m
     input_series:
-      - {series: 'zke_backup_proven_at_seconds{namespace="shop",ensemble="orders"}', values: '0x600'}
-      - {series: 'zke_backup_proven_at_seconds{namespace="shop",ensemble="carts"}', values: '0x288 86400x288 172800x30'}
+      - {series: 'zke_backup_proven_at_seconds{namespace="shop",ensemble="orders"}', values: '-169200x30'}
     alert_rule_test:
-      - eval_time: 47h
+      - eval_time: 55m
         alertname: ZkBackupUnproven
         exp_alerts: []
-      - eval_time: 49h
+      - eval_time: 2h
         alertname: ZkBackupUnproven
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders}
@@ -18,3 +17,14 @@ tests:
               summary: The backup of shop/orders is not known to be restorable.
               description: It was last read back and compared 2d 1h 0m 0s ago.
               runbook_url: https://quorate.dev/docs/runbooks/ZkBackupUnproven.md
+  - name: the daily proof is an hour late
+    interval: 5m
+    input_series:
+      - {series: 'zke_backup_proven_at_seconds{namespace="shop",ensemble="orders"}', values: '-86400x12 3600x18'}
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: ZkBackupUnproven
+        exp_alerts: []
+      - eval_time: 2h
+        alertname: ZkBackupUnproven
+        exp_alerts: []
