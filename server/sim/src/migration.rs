@@ -27,24 +27,9 @@ const BARRIER_MAX_US: Us = 1_000_000;
 
 const POLL_US: Us = 10_000;
 
-/// How far the migration is.
-#[derive(Debug, Default)]
-pub(crate) struct Migration {
-    /// Ids that a new machine votes for.
-    moved: BTreeSet<u8>,
-    vacancy: Option<Vacancy>,
-}
-
-impl Migration {
-    /// Whether an id has no voter.
-    pub(crate) fn is_moving(&self) -> bool {
-        self.vacancy.is_some()
-    }
-}
-
 /// An id whose voter is stopped.
 #[derive(Debug, Clone, Copy)]
-struct Vacancy {
+pub(crate) struct Vacancy {
     id: u8,
     /// Whether the old machine gets the vote.
     goes_back: bool,
@@ -63,7 +48,7 @@ struct Barrier {
 impl World {
     /// The next step of the migration.
     pub(crate) fn migrate(&mut self) -> Verdict {
-        let vacancy = self.migration.vacancy;
+        let vacancy = self.vacancy;
         match vacancy {
             Some(vacancy) if self.may_fill(vacancy) => return self.fill(vacancy),
             Some(_) => {}
@@ -84,7 +69,8 @@ impl World {
         let Some(id) = self.operation_dice.pick(&ids) else {
             return;
         };
-        let was_moved = self.migration.moved.remove(&id);
+        // While the new machine votes, the old one is stopped in its place.
+        let was_moved = !self.sids().contains(&self.non_voter(id));
         // Some moves are aborted.
         let goes_back = was_moved != self.operation_dice.percent(20);
         let now = self.cx.q.now();
@@ -98,7 +84,7 @@ impl World {
             self.cx.checks.durability.disk_lost(id);
             self.power_up(self.non_voter(id));
         }
-        self.migration.vacancy = Some(Vacancy {
+        self.vacancy = Some(Vacancy {
             id,
             goes_back,
             barrier: None,
@@ -141,7 +127,7 @@ impl World {
                 }
             }
         };
-        self.migration.vacancy = Some(Vacancy {
+        self.vacancy = Some(Vacancy {
             barrier: Some(barrier),
             ..vacancy
         });
@@ -170,7 +156,7 @@ impl World {
     /// Gives the id a voter again.
     fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> Verdict {
         self.end_barrier();
-        self.migration.vacancy = None;
+        self.vacancy = None;
         let now = self.cx.q.now();
         self.cx
             .trace
@@ -178,7 +164,6 @@ impl World {
         if !goes_back {
             self.shut_down(self.non_voter(id));
             self.exchange_machines(id);
-            self.migration.moved.insert(id);
         }
         self.power_up(id);
         let pause = self.operation_dice.between(50_000, 1_200_000);

@@ -19,7 +19,7 @@ use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::Expected;
 use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{Verdict, Violation, ensure};
-use crate::migration::Migration;
+use crate::migration::Vacancy;
 use crate::net::{End, Host, Net, Piece, StreamId};
 use crate::ports::Dial;
 use crate::queue::{Queue, Us};
@@ -143,7 +143,8 @@ pub(crate) struct World {
     /// Until then a story is told, and no other fault happens.
     pub(crate) calm_until: Us,
     pub(crate) operation_dice: Dice,
-    pub(crate) migration: Migration,
+    /// The id whose vote is moving.
+    pub(crate) vacancy: Option<Vacancy>,
     /// The backup that is to be restored.
     pub(crate) backup: Option<Database>,
 }
@@ -199,7 +200,7 @@ impl World {
             story_dice: Parameters::story_dice(config.seed),
             calm_until: 0,
             operation_dice: Parameters::operation_dice(config.seed),
-            migration: Migration::default(),
+            vacancy: None,
             backup: None,
         }
     }
@@ -249,7 +250,7 @@ impl World {
                 .check(now, || picture(servers, clients))?;
         }
         let end = self.cx.q.now() + RECOVERY_MAX_US;
-        while self.migration.is_moving() {
+        while self.vacancy.is_some() {
             self.step()?;
             ensure(self.cx.q.now() < end, "liveness", || {
                 format!(
