@@ -26,3 +26,13 @@ pub fn directory() -> Result<PathBuf> {
     }
     Ok(path)
 }
+
+/// The part of a digest that names what was built from the digested content.
+#[must_use]
+pub fn key(digest: &[u8]) -> String {
+    digest
+        .iter()
+        .take(6)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}

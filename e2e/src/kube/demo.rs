@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use super::zke::Zke;
-use super::{Installed, Kubectl, OPERATOR_NAMESPACE, install, prepare, reach, repository_file};
+use super::{
+    CLIENT_PORT, Installed, Kubectl, OPERATOR_NAMESPACE, install, prepare, reach, repository_file,
+};
 use crate::cluster::{self, Layout};
 use crate::peers::client::flags;
 use crate::progress::Progress;
@@ -14,7 +16,6 @@ use crate::progress::Progress;
 const NAMESPACE: &str = "quorate-demo";
 /// The name in examples/ensemble.yaml.
 const ENSEMBLE: &str = "demo";
-const CLIENT_PORT: u16 = 2181;
 /// How long the ensemble may take, images on the nodes.
 const LIMIT: Duration = Duration::from_secs(180);
 

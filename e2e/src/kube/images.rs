@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
 use super::binary;
+use crate::cache;
 use crate::cluster::Layout;
 use crate::image::{self, Image};
 use crate::progress::Progress;
@@ -30,12 +31,7 @@ pub(super) fn load(progress: &Progress, layout: &Layout) -> Result<Images> {
 
 fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> Result<String> {
     let content = fs::read(binary).with_context(|| format!("cannot read {}", binary.display()))?;
-    let digest = Sha256::digest(&content);
-    let tag: String = digest
-        .iter()
-        .take(6)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let tag = cache::key(&Sha256::digest(&content));
     let reference = format!("{name}:{tag}");
     // Several clusters may load the same image at once.
     let directory = tempfile::tempdir()?;

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// What it answers to everything.
 const REFUSAL: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><Error><Code>SignatureDoesNotMatch</Code>\
@@ -53,15 +53,9 @@ impl RefusingStore {
         })
     }
 
-    /// What a Secret with credentials for it has. With an endpoint and a key, nobody looks for credentials elsewhere.
+    /// What a Secret with credentials for it has.
     pub(super) fn credentials(&self) -> Value {
-        json!({
-            "AWS_ENDPOINT": format!("http://{}", self.address),
-            "AWS_ALLOW_HTTP": "true",
-            "AWS_REGION": "us-east-1",
-            "AWS_ACCESS_KEY_ID": "harness",
-            "AWS_SECRET_ACCESS_KEY": "wrong",
-        })
+        super::s3::credentials(self.address, "wrong")
     }
 }
 

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::small_disk::SmallDisk;
 use crate::peers::process::Process;
-use crate::peers::wait_for;
+use crate::peers::{ports, wait_for};
 use crate::plain_http;
 use crate::tools::minio;
 
@@ -30,6 +30,17 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// A slow store takes this many bytes of a connection at a time, with [`SLOW_PAUSE`] in between.
 const SLOW_BYTES: usize = 100;
 const SLOW_PAUSE: Duration = Duration::from_millis(100);
+
+/// The keys of a Secret for the store at this address. With an endpoint and a key, nobody looks for credentials elsewhere.
+pub(super) fn credentials(address: SocketAddr, password: &str) -> Value {
+    json!({
+        "AWS_ENDPOINT": format!("http://{address}"),
+        "AWS_ALLOW_HTTP": "true",
+        "AWS_REGION": "us-east-1",
+        "AWS_ACCESS_KEY_ID": USER,
+        "AWS_SECRET_ACCESS_KEY": password,
+    })
+}
 
 /// What is wrong with a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +75,7 @@ impl S3 {
         fs::create_dir(&data)?;
         let disk = SmallDisk::new(&data)?;
         fs::create_dir_all(data.join("store").join(BUCKET))?;
-        let behind = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+        let behind = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()?));
         let listener = TcpListener::bind((here, 0))?;
         let mut store = Self {
             process: None,
@@ -80,15 +91,9 @@ impl S3 {
         Ok(store)
     }
 
-    /// What a Secret with credentials for it has. With an endpoint and a key, nobody looks for credentials elsewhere.
+    /// What a Secret with credentials for it has.
     pub(super) fn credentials(&self) -> Value {
-        json!({
-            "AWS_ENDPOINT": format!("http://{}", self.address),
-            "AWS_ALLOW_HTTP": "true",
-            "AWS_REGION": "us-east-1",
-            "AWS_ACCESS_KEY_ID": USER,
-            "AWS_SECRET_ACCESS_KEY": PASSWORD,
-        })
+        credentials(self.address, PASSWORD)
     }
 
     pub(super) fn fail(&mut self, fault: StoreFault) -> Result<()> {

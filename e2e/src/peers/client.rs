@@ -276,15 +276,8 @@ impl Client {
     /// # Errors
     /// See [`Failure`].
     pub fn create(&mut self, path: &str, data: &[u8], flags: i32) -> Result<String, Failure> {
-        let create = CreateRequest {
-            path: path.to_owned(),
-            data: Some(Bytes::copy_from_slice(data)),
-            acl: Some(vec![Acl::world(31)]),
-            flags,
-            ttl_ms: NO_TTL,
-        };
         let mut reader = self.call(&Request::Create {
-            create,
+            create: open_node(path, data, flags),
             op: CreateOp::Create,
         })?;
         Ok(reader.string_required("path")?)
@@ -381,6 +374,25 @@ impl Client {
     pub fn close(mut self) -> Result<(), Failure> {
         self.call(&Request::CloseSession)?;
         Ok(())
+    }
+}
+
+/// The operation of a multi that creates a persistent node for everyone.
+#[must_use]
+pub fn create_op(path: &str, data: &[u8]) -> MultiOp {
+    MultiOp::Create {
+        create: open_node(path, data, flags::PERSISTENT),
+        op: CreateOp::Create,
+    }
+}
+
+fn open_node(path: &str, data: &[u8], flags: i32) -> CreateRequest {
+    CreateRequest {
+        path: path.to_owned(),
+        data: Some(Bytes::copy_from_slice(data)),
+        acl: Some(vec![Acl::world(31)]),
+        flags,
+        ttl_ms: NO_TTL,
     }
 }
 

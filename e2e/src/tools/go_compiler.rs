@@ -39,12 +39,7 @@ pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Resul
         digest.update(file);
         digest.update(content);
     }
-    let key: String = digest
-        .finalize()
-        .iter()
-        .take(6)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let key = cache::key(&digest.finalize());
     let directory = cache::directory()?.join(format!("bin/{name}-{key}"));
     let program = directory.join(name);
     if program.is_file() {

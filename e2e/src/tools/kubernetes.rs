@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use sha2::{Digest, Sha256};
 
+use crate::cache;
 use crate::image::{self, Image};
 use crate::progress::Progress;
 use crate::shell;
@@ -215,12 +216,7 @@ impl Module {
             digest.update([0]);
             digest.update(content);
         }
-        let key: String = digest
-            .finalize()
-            .iter()
-            .take(6)
-            .map(|b| format!("{b:02x}"))
-            .collect();
+        let key = cache::key(&digest.finalize());
         Ok(bin_directory()?.join(format!("{}-{key}", self.name)))
     }
 

@@ -17,8 +17,7 @@ const LEVEL_LIMIT: Duration = Duration::from_secs(10);
 impl Bench<'_> {
     /// The client Service.
     pub(super) fn service(&self) -> Result<SocketAddr> {
-        let name = format!("{}-client", self.zke.name);
-        reach::service(self.zke.kubectl, self.zke.namespace, &name, CLIENT_PORT)
+        self.zke.client_address()
     }
 
     /// Each pod's name, client address and admin address.

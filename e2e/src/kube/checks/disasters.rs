@@ -1,7 +1,6 @@
 //! The long checks of backups: a large tree is backed up under load and restored after the loss of all volumes; a restore
 //! is exact, and refuses damage.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::thread;
@@ -9,14 +8,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use zk_wire::Acl;
-use zk_wire::client::request::NO_TTL;
-use zk_wire::client::{CreateOp, CreateRequest, MultiOp, MultiResult, Request};
+use zk_wire::client::{MultiResult, Request};
 
 use super::backups::{
     CLAIM, UPLOADED_LIMIT, begin, delete, in_s3, on_volume, with_name, with_volume,
 };
 use super::broken_pods::{Said, wait_said};
+use super::faults::check_writes;
 use super::plugin::plugin;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
@@ -26,8 +24,8 @@ use crate::kube::reach;
 use crate::kube::s3::{S3, StoreFault};
 use crate::kube::small_disk::volume_of;
 use crate::kube::zke::Zke;
-use crate::peers::client::flags;
-use crate::peers::{Client, wait_for};
+use crate::peers::client::{create_op, flags};
+use crate::peers::wait_for;
 
 /// The large tree has this many parents, with this many children each.
 const FAN_OUT: usize = 1000;
@@ -90,6 +88,7 @@ fn large_tree(bench: &Bench<'_>, place: &Value, mut store: Option<&mut S3>) -> R
 
     let clients = locks.finish_in_new_sessions()?;
     let mut client = reach::client(address)?;
+    ensure!(!safe.is_empty(), "nothing was written");
     check_writes(&mut client, &safe)?;
     let missing = written
         .len()
@@ -138,16 +137,7 @@ fn lasting_address(zke: &Zke<'_>) -> Result<SocketAddr> {
 }
 
 fn fill(address: SocketAddr) -> Result<()> {
-    let create = |path: String| MultiOp::Create {
-        create: CreateRequest {
-            path,
-            data: Some(vec![b'x'; 100].into()),
-            acl: Some(vec![Acl::world(31)]),
-            flags: flags::PERSISTENT,
-            ttl_ms: NO_TTL,
-        },
-        op: CreateOp::Create,
-    };
+    let create = |path: String| create_op(&path, &[b'x'; 100]);
     let mut client = reach::client(address)?;
     client.create("/large", b"", flags::PERSISTENT)?;
     for parent in (0..FAN_OUT).map(|number| format!("/large/{number}")) {
@@ -170,30 +160,6 @@ pub(super) fn wait_proven(zke: &Zke<'_>, limit: Duration) -> Result<()> {
         let proven = object.pointer("/status/backup/provenAt").map(drop);
         proven.ok_or_else(|| format!("{:?}", object.pointer("/status/backup")))
     })
-}
-
-/// Each of these nodes is there with its data.
-pub(super) fn check_writes(client: &mut Client, writes: &BTreeMap<String, Vec<u8>>) -> Result<()> {
-    ensure!(!writes.is_empty(), "nothing was written");
-    let writes: Vec<_> = writes.iter().collect();
-    for some in writes.chunks(500) {
-        let read = |(path, _): &(&String, _)| Request::GetData {
-            path: (*path).clone(),
-            watch: false,
-        };
-        let answers = client.call_all(&some.iter().map(read).collect::<Vec<_>>())?;
-        for ((path, data), answer) in some.iter().zip(answers) {
-            let found = answer
-                .ok()
-                .with_context(|| format!("{path} is lost"))?
-                .buffer()?;
-            ensure!(
-                found.as_deref() == Some(data.as_slice()),
-                "{path} has {found:?}"
-            );
-        }
-    }
-    Ok(())
 }
 
 /// Restores to a zxid and to a time. Then the backup is damaged, and loses a file.

@@ -123,13 +123,17 @@ pub(super) fn check_all_there(
     for (name, address, _) in bench.pods()? {
         let mut client = Client::connect(address, Duration::from_secs(10))?;
         client.sync()?;
-        missing(&mut client, acknowledged).with_context(|| format!("on {name}"))?;
+        check_writes(&mut client, acknowledged).with_context(|| format!("on {name}"))?;
         client.close()?;
     }
     Ok(())
 }
 
-fn missing(client: &mut Client, acknowledged: &BTreeMap<String, Vec<u8>>) -> Result<()> {
+/// Each of these nodes is there with its data.
+pub(super) fn check_writes(
+    client: &mut Client,
+    acknowledged: &BTreeMap<String, Vec<u8>>,
+) -> Result<()> {
     let all: Vec<(&String, &Vec<u8>)> = acknowledged.iter().collect();
     for some in all.chunks(READS_AT_ONCE) {
         let read = |(path, _): &(&String, &Vec<u8>)| Request::GetData {

@@ -4,9 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use zk_wire::Acl;
-use zk_wire::client::request::NO_TTL;
-use zk_wire::client::{CreateOp, CreateRequest, MultiOp, MultiResult};
+use zk_wire::client::{MultiOp, MultiResult};
 
 use super::backups::{UPLOADED_LIMIT, delete, on_volume, with_name, with_volume};
 use super::plugin::{plugin, refused};
@@ -16,7 +14,7 @@ use crate::kube::load::Load;
 use crate::kube::locks::Locks;
 use crate::kube::reach;
 use crate::kube::zke::Zke;
-use crate::peers::client::flags;
+use crate::peers::client::{create_op, flags};
 use crate::peers::{tree, wait_for};
 
 const NODES: usize = 100_000;
@@ -121,19 +119,7 @@ fn fill(service: SocketAddr) -> Result<String> {
     }
     client.create("/orders/lock/n-", b"", flags::EPHEMERAL_SEQUENTIAL)?;
     client.close()?;
-    for_all(service, |path| {
-        let create = CreateRequest {
-            data: Some(path.clone().into()),
-            path,
-            acl: Some(vec![Acl::world(31)]),
-            flags: flags::PERSISTENT,
-            ttl_ms: NO_TTL,
-        };
-        MultiOp::Create {
-            create,
-            op: CreateOp::Create,
-        }
-    })?;
+    for_all(service, |path| create_op(&path, path.as_bytes()))?;
     let mut client = reach::client(service)?;
     let last = client.set("/orders", b"complete")?;
     client.close()?;

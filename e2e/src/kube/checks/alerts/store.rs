@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::{Expected, MINUTE, Watch};
 use crate::kube::checks::backups::{UPLOADED_LIMIT, begin, delete, in_s3, with_name};
 use crate::kube::checks::broken_pods::{Said, wait_said};
-use crate::kube::checks::disasters::{check_writes, wait_proven};
+use crate::kube::checks::disasters::wait_proven;
+use crate::kube::checks::faults::check_writes;
 use crate::kube::checks::plugin::plugin;
 use crate::kube::checks::refusals::set;
 use crate::kube::checks::{Bench, READY_LIMIT};
@@ -131,6 +132,7 @@ impl<'a> Case<'a> {
     /// A restore has all writes, also those of the time without a store.
     fn has_caught_up(self, bench: &Bench<'_>) -> Result<String> {
         let (zke, written) = (&self.zke, self.load.finish()?);
+        ensure!(!written.is_empty(), "nothing was written");
         plugin(bench, &["backup", zke.name])?;
         delete(zke)?;
         begin(zke, 1, &self.place)?;
