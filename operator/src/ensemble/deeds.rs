@@ -12,14 +12,15 @@ use super::plan::{Plan, Step, Truth, Verdict};
 use super::refusals::{self, Refusal};
 use super::rehearsal::{Wanted, missing, outdated, rehearse, unclaimed};
 use super::retained;
+use super::retry::retry_pods;
 use super::validate::ValidatedEnsemble;
 use super::zones::Zones;
 use super::{Context, events};
 use crate::crd::{ZkEnsemble, ZkEnsembleStatus, condition_type};
 use crate::members::Members;
 
-/// How long a pod without a volume claim may be missing before it is told of, s: its controller makes both within a
-/// moment.
+/// How long a pod may be missing before its controller is taken to have failed, s: it creates the pod and its claim
+/// within a moment.
 const MISSING_S: i64 = 5;
 
 /// An ensemble as it was found.
@@ -86,10 +87,7 @@ impl Deeds {
             return Ok(());
         }
         for wanted in missing(ensemble, observed) {
-            let refusal = rehearse(&context.client, &ensemble.namespace, &wanted, false).await?;
-            let pod = format!("{}/{}", ensemble.namespace, wanted.pod);
-            let lasts = context.ledger.missing_for(&pod, now) >= MISSING_S;
-            let refusal = refusal.or_else(|| unclaimed(&wanted).filter(|_| lasts));
+            let refusal = bring_back(context, &ensemble.namespace, &wanted).await?;
             self.applied.refusals.extend(refusal);
         }
         // Known at once, and not only when the first pod may go.
@@ -263,6 +261,23 @@ impl Deeds {
             events::not_taken(&context.recorder, object, refusal).await;
         }
     }
+}
+
+/// Finds what keeps a missing pod away. Where nothing does, its controller is made to retry.
+async fn bring_back<M: Members>(
+    context: &Context<M>,
+    namespace: &str,
+    wanted: &Wanted,
+) -> Result<Option<Refusal>, ReconcileError> {
+    let (client, now) = (&context.client, (context.clock)());
+    let refusal = rehearse(client, namespace, wanted, false).await?;
+    let pod = format!("{namespace}/{}", wanted.pod);
+    let lasts = context.ledger.missing_for(&pod, now) >= MISSING_S;
+    if refusal.is_some() || !lasts {
+        return Ok(refusal);
+    }
+    let refusal = retry_pods(client, namespace, &wanted.set, now).await?;
+    Ok(refusal.or_else(|| unclaimed(wanted)))
 }
 
 /// Makes what is due of the certificates.

@@ -27,6 +27,7 @@ pub mod recovery;
 pub mod refusals;
 mod rehearsal;
 pub mod retained;
+mod retry;
 pub mod status;
 #[cfg(test)]
 mod trials;

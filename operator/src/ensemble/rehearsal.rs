@@ -103,7 +103,7 @@ pub(super) fn unclaimed(wanted: &Wanted) -> Option<Refusal> {
         reason: "VolumeClaimMissing",
         field: None,
         message: format!(
-            "PersistentVolumeClaim {name} does not exist, and its pod waiting for it: see kubectl describe \
+            "PersistentVolumeClaim {name} does not exist, and its pod waits for it: see kubectl describe \
              statefulset {set}; often a ResourceQuota for storage is exceeded"
         ),
     })

@@ -172,6 +172,10 @@ impl Cluster {
                 };
                 self.store.patch(target, &body, field)
             }
+            ("patch", "statefulsets") => {
+                self.laws.backs_off = false;
+                self.store.annotate(target, &body)
+            }
             ("list", resource) => Ok(self.list(resource, query)),
             ("get", resource) => self.store.get(resource, name).cloned().ok_or(404),
             (_, "events") => {
@@ -428,7 +432,7 @@ impl Cluster {
                     "updateRevision": set.revision,
                 });
             });
-            let ordinals = match self.laws.keeps_pods_away {
+            let ordinals = match self.laws.keeps_pods_away || self.laws.backs_off {
                 true => 0..0,
                 false => 0..set.replicas,
             };

@@ -25,6 +25,8 @@ pub(super) struct Laws {
     edits: Vec<Edit>,
     /// Whether the controller of StatefulSets makes no pods: it is refused what it needs for them.
     pub(super) keeps_pods_away: bool,
+    /// Whether that controller is in its backoff after failures: it creates no pods until a StatefulSet is patched.
+    pub(super) backs_off: bool,
     /// Pods that were tried by a dry run.
     pub(super) tried: Vec<Value>,
 }

@@ -135,6 +135,16 @@ impl Store {
         Ok(self.put(key(target), object))
     }
 
+    /// A merge patch of annotations.
+    pub(super) fn annotate(&mut self, target: &Target, body: &Value) -> Answer {
+        let mut object = self.objects.get(&key(target)).ok_or(404_u16)?.clone();
+        let annotations = body["metadata"]["annotations"].as_object();
+        for (name, value) in annotations.ok_or(400_u16)? {
+            object["metadata"]["annotations"][name] = value.clone();
+        }
+        Ok(self.put(key(target), object))
+    }
+
     pub(super) fn delete(&mut self, target: &Target, options: &Value) -> Answer {
         let there = self.objects.get(&key(target)).ok_or(404_u16)?;
         check(&options["preconditions"], there)?;

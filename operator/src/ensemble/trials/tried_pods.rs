@@ -163,3 +163,12 @@ async fn a_new_ensemble_says_why_it_has_no_pods() {
     tell(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(condition(&world, "Degraded")[0], "False");
 }
+
+#[tokio::test]
+async fn pods_come_although_their_controller_backs_off() {
+    let world = World::new(Cluster::new(1, 3));
+    world.cluster().laws.backs_off = true;
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert_eq!(uids(&world).len(), 3);
+    assert_eq!(condition(&world, "Ready")[0], "True");
+}
