@@ -24,6 +24,7 @@ public final class Locks {
     private static final int LAST_TURN_MAX_MS = 120_000;
     private static final int PAUSE_MS = 50;
     private static final String COUNTER = "/curator-counter";
+    private static final String LOCK = "/curator-lock";
 
     private static final List<String> ERRORS = new CopyOnWriteArrayList<>();
     private static final AtomicInteger TURNS = new AtomicInteger();
@@ -76,15 +77,35 @@ public final class Locks {
         TURNS.incrementAndGet();
     }
 
+    /**
+     * Curator's protected create returns null when it loses the connection, finds no node of its own, and loses the
+     * connection again: the search completes the retry loop that both share. The node of the second try may exist,
+     * and would block the queue as long as the session lasts.
+     */
+    private static void acquire(CuratorFramework client, InterProcessMutex lock) throws Exception {
+        try {
+            lock.acquire();
+        } catch (NullPointerException e) {
+            for (String child : client.getChildren().forPath(LOCK)) {
+                Stat stat = client.checkExists().forPath(LOCK + "/" + child);
+                long session = client.getZookeeperClient().getZooKeeper().getSessionId();
+                if (stat != null && stat.getEphemeralOwner() == session) {
+                    client.delete().quietly().forPath(LOCK + "/" + child);
+                }
+            }
+            throw e;
+        }
+    }
+
     private static void run(CuratorFramework client) {
         while (true) {
             boolean isLast = stop;
             try {
                 Thread.sleep(PAUSE_MS);
-                InterProcessMutex lock = new InterProcessMutex(client, "/curator-lock");
+                InterProcessMutex lock = new InterProcessMutex(client, LOCK);
                 // The handle of the session that gets the lock; it fails once that session is lost.
                 ZooKeeper zk = client.getZookeeperClient().getZooKeeper();
-                lock.acquire();
+                acquire(client, lock);
                 try {
                     increment(zk);
                 } finally {
