@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::wait_for;
 use crate::shell;
@@ -100,12 +100,15 @@ impl Process {
         self.wait(TERMINATE_LIMIT)
     }
 
-    /// Holds it where it is (SIGSTOP), as a machine that stalls.
+    /// Holds it where it is (SIGSTOP), as a machine that stalls. Returns when all its threads have stopped.
     ///
     /// # Errors
     /// As the system's.
     pub fn pause(&self) -> Result<()> {
-        self.signal(Signal::STOP)
+        self.signal(Signal::STOP)?;
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(&self.child)), options)?;
+        Ok(())
     }
 
     /// Lets it go on after [`Process::pause`].
@@ -117,9 +120,7 @@ impl Process {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let raw = i32::try_from(self.child.id())?;
-        let pid = Pid::from_raw(raw).context("a process id of 0")?;
-        Ok(kill_process(pid, signal)?)
+        Ok(kill_process(Pid::from_child(&self.child), signal)?)
     }
 
     /// Waits until it ends by itself.

@@ -7,6 +7,8 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
 /// Bound of every wait; reached only by a failure.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -202,15 +204,21 @@ impl Server {
         self.child.wait().unwrap();
     }
 
-    /// Sends a signal.
-    pub(crate) fn signal(&self, signal: rustix::process::Signal) {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, signal).unwrap();
+    /// Sends a signal. After SIGSTOP it waits until all threads have stopped: on a busy machine they work on for
+    /// long enough to acknowledge a write.
+    pub(crate) fn signal(&self, signal: Signal) {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, signal).unwrap();
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            let status = waitid(WaitId::Pid(pid), options).unwrap();
+            assert!(status.is_some_and(|status| status.stopped()), "it ended");
+        }
     }
 
     /// SIGTERM, and how it ended.
     pub(crate) fn terminate(mut self) -> ExitStatus {
-        self.signal(rustix::process::Signal::TERM);
+        self.signal(Signal::TERM);
         wait_for("the end", || self.child.try_wait().unwrap())
     }
 }
