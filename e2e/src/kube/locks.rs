@@ -38,10 +38,12 @@ impl Locks {
         let mut turns = Vec::new();
         for program in self.0 {
             let name = program.name;
-            let report = program.finish()?;
-            let lost = report.sessions_lost;
-            ensure!(is_expected(lost), "{name} lost {lost} sessions");
-            ensure!(report.events > 0, "no watch of {name} fired");
+            let report = program.finish(|report| {
+                let lost = report.sessions_lost;
+                ensure!(is_expected(lost), "it lost {lost} sessions");
+                ensure!(report.events > 0, "no watch fired");
+                Ok(())
+            })?;
             turns.push(format!("{name} {}", report.operations));
         }
         Ok(turns.join(", "))

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde::Deserialize;
 use tempfile::NamedTempFile;
 
@@ -95,8 +95,8 @@ impl Program {
     /// Ends it.
     ///
     /// # Errors
-    /// When a client lost its session or a watch, or got a wrong answer.
-    pub(crate) fn finish(mut self) -> Result<Report> {
+    /// When a client lost its session or a watch, or got a wrong answer, or `check` fails. The log is kept then.
+    pub(crate) fn finish(mut self, check: impl FnOnce(&Report) -> Result<()>) -> Result<Report> {
         let name = self.name;
         // The end of its input tells it to stop.
         drop(self.child.stdin.take());
@@ -106,9 +106,12 @@ impl Program {
         ensure!(status.success(), "{name} ended with {status}: {text}");
         let report: Report =
             serde_json::from_str(&text).with_context(|| format!("{name}: {text}"))?;
-        self.log.disable_cleanup(!report.errors.is_empty());
-        let (errors, log) = (&report.errors, self.log.path().display());
-        ensure!(errors.is_empty(), "{name}: {errors:?}; kept {log}");
+        let checked = match report.errors.as_slice() {
+            [] => check(&report),
+            errors => Err(anyhow!("{errors:?}")),
+        };
+        self.log.disable_cleanup(checked.is_err());
+        checked.with_context(|| format!("{name}, whose log is {}", self.log.path().display()))?;
         Ok(report)
     }
 
@@ -118,7 +121,7 @@ impl Program {
     /// When they saw what they should not have.
     pub(super) fn stop(self, turns: &[Turn]) -> Result<String> {
         let name = self.name;
-        let report = self.finish()?;
+        let report = self.finish(|_| Ok(()))?;
         let (mut stopped, mut apaches, mut turned, mut unexplained) = (0, 0, 0, Vec::new());
         for (at_ms, port) in report.lost {
             #[expect(
