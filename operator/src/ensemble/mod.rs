@@ -4,6 +4,7 @@
 //! the decisions are. Any stage may be the last one that runs before the operator is killed: the
 //! next run starts from what it then finds.
 
+mod annotate;
 pub mod apply;
 pub mod backup;
 pub mod build;

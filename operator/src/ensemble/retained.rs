@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Client;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::Api;
 
-use super::error::{Called, ReconcileError};
+use super::annotate::annotate;
+use super::error::ReconcileError;
 use super::membership::Membership;
 use super::observe::{Observed, ServerVolume};
 use super::refusals::Refusal;
@@ -226,19 +227,8 @@ pub(super) async fn note(
     let notes: BTreeMap<&str, &String> = notes
         .filter_map(|(key, note)| Some((key, note.as_ref()?)))
         .collect();
-    let patch = serde_json::json!({
-        "metadata": { "resourceVersion": version, "annotations": notes },
-    });
-    let params = PatchParams::default();
-    let patched = api.patch(claim, &params, &Patch::Merge(patch)).await;
-    match patched.called("annotate the claim of a volume") {
-        Ok(_) => Ok(None),
-        // It was deleted meanwhile.
-        Err(ReconcileError::Api { source, .. }) if matches!(source.as_ref(), kube::Error::Api(status) if status.code == 404) => {
-            Ok(None)
-        }
-        Err(error) => Refusal::from_error(error, "PersistentVolumeClaim", claim).map(Some),
-    }
+    let metadata = serde_json::json!({ "resourceVersion": version, "annotations": notes });
+    annotate(&api, claim, metadata, "annotate the claim of a volume").await
 }
 
 #[cfg(test)]

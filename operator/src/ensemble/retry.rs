@@ -6,9 +6,10 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::Api;
 
-use super::error::{Called, ReconcileError};
+use super::annotate::annotate;
+use super::error::ReconcileError;
 use super::refusals::Refusal;
 
 /// The time of the last retry, in Unix seconds. It is not in the pod template, so it restarts nothing.
@@ -31,15 +32,6 @@ pub(super) async fn retry_pods(
 ) -> Result<Option<Refusal>, ReconcileError> {
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let at = now.as_second() / INTERVAL_S * INTERVAL_S;
-    let patch = Patch::Merge(serde_json::json!({
-        "metadata": { "annotations": { RETRIED_ANNOTATION: at.to_string() } },
-    }));
-    match api.patch(set, &PatchParams::default(), &patch).await {
-        // It was deleted meanwhile.
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        patched => match patched.called("annotate a StatefulSet") {
-            Ok(_) => Ok(None),
-            Err(error) => Refusal::from_error(error, "StatefulSet", set).map(Some),
-        },
-    }
+    let metadata = serde_json::json!({ "annotations": { RETRIED_ANNOTATION: at.to_string() } });
+    annotate(&api, set, metadata, "annotate a StatefulSet").await
 }

@@ -1,0 +1,36 @@
+//! Writes annotations of an object by a merge patch.
+
+use std::fmt::Debug;
+
+use kube::Resource;
+use kube::api::{Api, Patch, PatchParams};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::error::{Called, ReconcileError};
+use super::refusals::Refusal;
+
+/// Merges `metadata` into that of the object. That it was deleted meanwhile is no error.
+///
+/// # Errors
+///
+/// When the API server does not answer, or `metadata` names a version that is outdated.
+pub(super) async fn annotate<K>(
+    api: &Api<K>,
+    name: &str,
+    metadata: Value,
+    call: &'static str,
+) -> Result<Option<Refusal>, ReconcileError>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let patch = Patch::Merge(json!({ "metadata": metadata }));
+    let patched = api.patch(name, &PatchParams::default(), &patch).await;
+    if matches!(&patched, Err(kube::Error::Api(status)) if status.code == 404) {
+        return Ok(None);
+    }
+    match patched.called(call) {
+        Ok(_) => Ok(None),
+        Err(error) => Refusal::from_error(error, &K::kind(&()), name).map(Some),
+    }
+}
