@@ -400,12 +400,12 @@ impl Looking {
             state: n.state,
         };
         let accepted = |tally: &Tally, me: Sid, round: Round| {
-            let leads = if leader == me {
-                round == n.round
-            } else {
-                tally.says_it_leads(leader)
-            };
-            leads && tally.has_quorum(ensemble, cast)
+            if leader == me {
+                return round == n.round && tally.has_quorum(ensemble, cast);
+            }
+            // The leader may never have logged a reconfiguration that is uncommitted here. Then no quorum of that
+            // config follows it, ever. If it has logged it, it waits for such a quorum by itself.
+            tally.says_it_leads(leader) && tally.has_quorum(&ensemble.without_proposed(), cast)
         };
         if n.round == self.round {
             self.this_round.put(from, cast);

@@ -1,5 +1,7 @@
 //! Reconfigurations when all goes well, and with the leader lost in between.
 
+use std::collections::VecDeque;
+
 use zk_core::ConnId;
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::client::{ConnectResponse, Request};
@@ -381,4 +383,41 @@ fn a_proposed_config_is_found_in_the_log_when_no_file_has_it() {
     let proposed = configs.proposed.unwrap();
     let client = proposed.servers[&Sid(2)].client.clone();
     assert!(format!("{client:?}").contains("2182"), "{client:?}");
+}
+
+#[test]
+fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
+    let mut c = three();
+    let (admin, _) = c.connect(3, None);
+    for sid in [4, 5] {
+        c.join(sid, &lines(&[1, 2, 3, sid]));
+    }
+    c.run(5000);
+    // Only the two joining servers log the change. Of its voters they find one that has a leader, which is no quorum.
+    let disks = [1, 2, 3].map(|sid| (sid, c.disk(sid)));
+    c.pause(1);
+    c.pause(2);
+    c.send(3, admin, 1, replace(&lines(&[3, 4, 5])));
+    for sid in [1, 2] {
+        c.resume(sid, VecDeque::clear);
+    }
+    c.power_fails(&[1, 2, 3]);
+    for sid in [4, 5] {
+        assert!(c.status(sid).configs.unwrap().proposed.is_some());
+        c.cut_off(sid);
+    }
+    for (sid, disk) in disks {
+        c.put_disk(sid, disk);
+        c.start(sid);
+    }
+    c.run(3000);
+    for sid in [4, 5] {
+        c.back(sid);
+    }
+    c.run(5000);
+    for sid in [4, 5] {
+        assert!(c.status(sid).serving, "server {sid}");
+        assert_eq!(config(&c, sid).version, config(&c, 3).version);
+    }
+    assert_eq!(ask(&mut c, 4, replace(&lines(&[3, 4, 5]))), 0);
 }
