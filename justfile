@@ -12,6 +12,9 @@ export QUORATE_OPERATOR_BIN := target / static_target / "release" / "quorate-ope
 export QUORATE_PLUGIN_BIN := target / "debug" / "kubectl-quorate"
 e2e := target / "debug" / "quorate-e2e"
 
+# The backtrace of a returned error shows the test runner only, and pushes the message out of sight.
+export RUST_LIB_BACKTRACE := "0"
+
 # Cargo compiles dependencies anew for each selection of packages, and again for tests. These two always select the
 # whole workspace and a test, so that all jobs share one build.
 test := "cargo test --workspace --no-fail-fast"
