@@ -21,7 +21,7 @@ pub enum BackupError {
         why: String,
     },
     /// The store refused, or did not answer.
-    #[error("{url}: {source}{}", remedy(source))]
+    #[error("{url}: {}{}", without_xml(&source.to_string()), remedy(source))]
     Store {
         /// Which.
         url: String,
@@ -237,6 +237,22 @@ impl BackupError {
     }
 }
 
+/// Stores answer with an XML document, which ends the text of the error. Only its code and message are for people.
+fn without_xml(text: &str) -> String {
+    let short = || {
+        let (head, document) = text.split_once("<Error>")?;
+        let head = head.split_once("<?xml").map_or(head, |(head, _)| head);
+        let element = |name: &str| {
+            let (_, rest) = document.split_once(&format!("<{name}>"))?;
+            // Azure adds lines with the id and the time of the request.
+            rest.split(['<', '\n']).next()
+        };
+        let (code, message) = (element("Code")?, element("Message")?);
+        Some(format!("{head}{code}: {}", message.trim_end_matches('.')))
+    };
+    short().unwrap_or_else(|| text.to_owned())
+}
+
 /// What a person can do about what a store says.
 fn remedy(error: &object_store::Error) -> &'static str {
     use object_store::Error;
@@ -248,5 +264,29 @@ fn remedy(error: &object_store::Error) -> &'static str {
         "; check that the bucket exists"
     } else {
         ""
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_xml_of_a_store_is_cut_to_code_and_message() {
+        let declaration = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
+        for message in ["The disk is full.", "The disk is full.\nRequestId:7"] {
+            let error = format!(
+                "<Error><Code>Full</Code><Message>{message}</Message><HostId>9</HostId></Error>"
+            );
+            for text in [
+                format!("507: {declaration}{error}"),
+                format!("507: {error}"),
+            ] {
+                assert_eq!(without_xml(&text), "507: Full: The disk is full");
+            }
+        }
+        for other in ["connection refused", "502: <Error>cut off"] {
+            assert_eq!(without_xml(other), other);
+        }
     }
 }
