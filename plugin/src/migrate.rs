@@ -106,7 +106,7 @@ fn preview(
     owner: Option<&str>,
     blockers: &[String],
 ) -> String {
-    let mut lines = vec![format!("The migration is {}.", status.state.as_str())];
+    let mut lines = vec![format!("State of the migration: {}", status.state.as_str())];
     lines.extend(status.old_servers.iter().map(|server| {
         let mode = server.mode.as_deref().unwrap_or("does not serve");
         let version = server.version.as_deref().unwrap_or("of an unknown version");
