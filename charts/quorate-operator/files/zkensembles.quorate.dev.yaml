@@ -3556,7 +3556,7 @@ spec:
                     nullable: true
                     type: integer
                   services:
-                    description: The old Services. Each also leads to the new servers that vote.
+                    description: The old Services. They lead to the new servers after the switch.
                     items:
                       type: string
                     type: array

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Annotation of an old StatefulSet with the name of the `ZkEnsemble` that may stop its pods and serve its Services.
+/// The operator puts it on a Service whose selector it has changed.
 pub const MIGRATE_TO_ANNOTATION: &str = "quorate.dev/migrate-to";
 
 /// A running ensemble in the same namespace. Its server ids must be the ordinals of its pods plus one, and
@@ -104,7 +105,7 @@ pub struct MigrationStatus {
     /// The old servers that have a pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_servers: Vec<OldServer>,
-    /// The old Services. Each also leads to the new servers that vote.
+    /// The old Services. They lead to the new servers after the switch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
 }

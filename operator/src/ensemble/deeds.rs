@@ -1,11 +1,15 @@
 //! What follows from a look: certificates, objects, and at most one step. What the API server does not take is
 //! noted, not thrown: the status is written whatever comes of it.
 
+use k8s_openapi::api::core::v1::Service;
+use kube::Api;
+
 use super::apply::{self, Applied};
 use super::build;
 use super::carry_out::{Outcome, carry_out};
 use super::certificates::{self, Due};
 use super::error::ReconcileError;
+use super::merge_patch::merge_patch;
 use super::migration;
 use super::observe::Observed;
 use super::plan::{Plan, Step, Truth, Verdict};
@@ -123,11 +127,15 @@ impl Deeds {
             &plan.stamps,
             &Zones::of(ensemble, found.latched, observed),
         );
+        let refusals = Self::select_pods(context, found).await?;
+        let refused: Vec<&str> = refusals.iter().map(|r| r.name.as_str()).collect();
         wanted.old_services =
-            migration::endpoint_slices(ensemble, observed, plan.migration.as_ref());
+            migration::endpoint_slices(ensemble, observed, plan.migration.as_ref(), &refused);
         let (ledger, applied) = (&context.ledger, &mut self.applied);
         let written = apply::objects(client, namespace, ledger, wanted, observed, applied);
         Box::pin(written).await?;
+        // Afterwards: such a refusal must not keep the servers from starting.
+        self.applied.refusals.extend(refusals);
         if !self.applied.refusals.is_empty() {
             return Ok(());
         }
@@ -136,6 +144,21 @@ impl Deeds {
             apply::remove(client, namespace, ledger, object).await?;
         }
         Ok(())
+    }
+
+    /// Changes the selectors of the old client Services of a migration.
+    async fn select_pods<M: Members>(
+        context: &Context<M>,
+        found: &Found<'_>,
+    ) -> Result<Vec<Refusal>, ReconcileError> {
+        let (ensemble, record) = (found.ensemble, found.plan.migration.as_ref());
+        let api: Api<Service> = Api::namespaced(context.client.clone(), &ensemble.namespace);
+        let mut refusals = Vec::new();
+        for (name, patch) in migration::selector_patches(ensemble, found.observed, record) {
+            let call = "change the selector of an old Service";
+            refusals.extend(merge_patch(&api, name, patch, call).await?);
+        }
+        Ok(refusals)
     }
 
     /// Notes at the volumes whose data is on them, for the time after the ensemble.

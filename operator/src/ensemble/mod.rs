@@ -4,7 +4,6 @@
 //! the decisions are. Any stage may be the last one that runs before the operator is killed: the
 //! next run starts from what it then finds.
 
-mod annotate;
 pub mod apply;
 pub mod backup;
 pub mod build;
@@ -18,6 +17,7 @@ pub mod error;
 mod events;
 mod listeners;
 pub mod membership;
+mod merge_patch;
 pub mod migration;
 mod neighbours;
 mod network;

@@ -10,9 +10,9 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Client;
 use kube::api::Api;
 
-use super::annotate::annotate;
 use super::error::ReconcileError;
 use super::membership::Membership;
+use super::merge_patch::merge_patch;
 use super::observe::{Observed, ServerVolume};
 use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
@@ -227,8 +227,9 @@ pub(super) async fn note(
     let notes: BTreeMap<&str, &String> = notes
         .filter_map(|(key, note)| Some((key, note.as_ref()?)))
         .collect();
-    let metadata = serde_json::json!({ "resourceVersion": version, "annotations": notes });
-    annotate(&api, claim, metadata, "annotate the claim of a volume").await
+    let patch =
+        serde_json::json!({ "metadata": { "resourceVersion": version, "annotations": notes } });
+    merge_patch(&api, claim, patch, "annotate the claim of a volume").await
 }
 
 #[cfg(test)]

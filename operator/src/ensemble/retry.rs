@@ -8,8 +8,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::api::Api;
 
-use super::annotate::annotate;
 use super::error::ReconcileError;
+use super::merge_patch::merge_patch;
 use super::refusals::Refusal;
 
 /// The time of the last retry, in Unix seconds. It is not in the pod template, so it restarts nothing.
@@ -32,6 +32,6 @@ pub(super) async fn retry_pods(
 ) -> Result<Option<Refusal>, ReconcileError> {
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let at = now.as_second() / INTERVAL_S * INTERVAL_S;
-    let metadata = serde_json::json!({ "annotations": { RETRIED_ANNOTATION: at.to_string() } });
-    annotate(&api, set, metadata, "annotate a StatefulSet").await
+    let patch = serde_json::json!({ "metadata": { "annotations": { RETRIED_ANNOTATION: at.to_string() } } });
+    merge_patch(&api, set, patch, "annotate a StatefulSet").await
 }

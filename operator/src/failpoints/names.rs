@@ -2,7 +2,7 @@
 //! servers.
 
 /// Names of all calls. One that is missing here fails, so that no call can be forgotten.
-pub const CALLS: [&str; 57] = [
+pub const CALLS: [&str; 58] = [
     // Of the process when it starts, and as long as it works.
     "get-leases",
     "create-leases",
@@ -60,6 +60,7 @@ pub const CALLS: [&str; 57] = [
     "apply-endpointslices",
     "delete-endpointslices",
     "patch-statefulsets",
+    "patch-services",
     "ask-old-server",
     "move-vote",
     "publish-events",

@@ -215,13 +215,38 @@ fn switch(bench: &Bench<'_>) -> Result<()> {
     go(&[])?;
     ensure!(old_servers(bench).is_err(), "the old servers run");
     old_pods_are_refused(bench)?;
+    kubernetes_keeps_the_endpoints(bench, "orders-voter-")?;
     go(&["--back"])?;
+    kubernetes_keeps_the_endpoints(bench, "zookeeper-")?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
         let preview = plugin(bench, &["migrate", bench.zke.name, "--dry-run"]);
         let preview = preview.map_err(|error| error.to_string())?;
         preview.contains(", leader, ").then_some(()).ok_or(preview)
     })?;
     go(&[])
+}
+
+/// The old client Service has three endpoints, all pods of this prefix. Only those of Kubernetes name their pod.
+fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, prefix: &str) -> Result<()> {
+    let Zke {
+        kubectl, namespace, ..
+    } = bench.zke;
+    let selector = format!("--selector=kubernetes.io/service-name={NAME}");
+    let output = "--output=jsonpath={range .items[*].endpoints[*]}{.targetRef.name},{end}";
+    let words = [
+        "get",
+        "endpointslices",
+        &selector,
+        output,
+        "--namespace",
+        namespace,
+    ];
+    wait_for("the endpoints of the old Service", READY_LIMIT, || {
+        let listed = kubectl.run(&words).map_err(|error| error.to_string())?;
+        let pods: Vec<&str> = listed.trim().split_terminator(',').collect();
+        let are_those = pods.len() == 3 && pods.iter().all(|pod| pod.starts_with(prefix));
+        are_those.then_some(()).ok_or(listed)
+    })
 }
 
 /// Asks for each old pod as its StatefulSet would.

@@ -102,9 +102,14 @@ pub fn ensemble_selector(ensemble: &ValidatedEnsemble) -> String {
     format!("{MANAGED_BY_SELECTOR},{}", query(&all(ensemble)))
 }
 
+/// Returns the labels that select the pods of voters.
+pub fn voter_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
+    selected(ensemble, Role::Voter, None)
+}
+
 /// Returns the query for the pods of voters, and for the claims of their volumes.
 pub fn voter_selector(ensemble: &ValidatedEnsemble) -> String {
-    query(&selected(ensemble, Role::Voter, None))
+    query(&voter_labels(ensemble))
 }
 
 /// Returns the query for the pods of observers.

@@ -30,12 +30,13 @@ pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
 pub use labels::{
-    ENSEMBLE_LABEL, MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_selector,
+    ENSEMBLE_LABEL, MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels,
+    voter_selector,
 };
 pub(super) use servers::DATA_VOLUME;
 pub use servers::Servers;
 pub(super) use statefulset::{CONFIG_ANNOTATION, SERVER_CONTAINER, SETTINGS_ANNOTATION};
-pub(super) use tls::SECURE_CLIENT;
+pub(super) use tls::{SECURE_CLIENT, client_ports};
 
 use super::membership::Membership;
 use super::validate::ValidatedEnsemble;

@@ -17,7 +17,7 @@ pub(super) const TLS_VOLUME: &str = "tls";
 pub(in crate::ensemble) const SECURE_CLIENT: &str = "secure-client";
 
 /// Where clients connect, as name and number: plain, with TLS, or both.
-pub(super) fn client_ports(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, i32)> {
+pub(in crate::ensemble) fn client_ports(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, i32)> {
     let (plain, secure) = (("client", 2181), (SECURE_CLIENT, 2281));
     match ensemble.tls.client {
         ClientTlsMode::Disabled => vec![plain],

@@ -5,12 +5,14 @@
 //! `plan/migration.rs` decides the steps.
 
 mod observe;
+mod selectors;
 mod services;
 
 use std::collections::BTreeSet;
 
 pub(super) use self::observe::observe;
 pub use self::observe::{OldEnsemble, OldPod, OldSet};
+pub(super) use self::selectors::selector_patches;
 pub use self::services::OldService;
 pub(super) use self::services::{endpoint_slices, slice_name};
 use super::membership::Membership;

@@ -1,7 +1,8 @@
 //! The Services of the old ensemble lead to the new servers, too. Pure.
 //!
-//! They are not changed: each gets an EndpointSlice of ours beside those of Kubernetes. A new server has the host name
-//! of the old pod in it, so clients and old servers that know pods by name find it.
+//! A client Service gets another selector where that is possible: see `selectors.rs`. Every other one gets an
+//! EndpointSlice of ours beside those of Kubernetes. A new server has the host name of the old pod in it, so clients and
+//! old servers that know pods by name find it.
 
 use std::net::IpAddr;
 
@@ -11,8 +12,9 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 
 use super::MigrationSpec;
+use super::selectors::{Selector, new_have_majority};
 use crate::crd::{ClientTlsMode, MigrationStatus};
-use crate::ensemble::build::metadata;
+use crate::ensemble::build::{client_ports, metadata};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -35,6 +37,8 @@ pub struct OldService {
     publishes_unready: bool,
     /// Whether its slice is there.
     has_slice: bool,
+    /// `None` if another selector would not do: it is headless, or its target ports are not those of the new pods.
+    pub(super) selector: Option<Selector>,
 }
 
 /// Name of the slice for a Service.
@@ -42,7 +46,7 @@ pub(in crate::ensemble) fn slice_name(ensemble: &ValidatedEnsemble, service: &st
     format!("{service}-quorate-{}", ensemble.name)
 }
 
-/// The Services that select pods of this template, and those that have a slice from the time when they did.
+/// The Services that select pods of this template, and those that did.
 pub(super) fn old_services(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
@@ -54,18 +58,27 @@ pub(super) fn old_services(
         let (name, of_service) = (service.name_any(), service.spec.as_ref()?);
         let wanted = slice_name(ensemble, &name);
         let slice = slices.iter().find(|slice| slice.name_any() == wanted);
-        let ports = match template.filter(|template| selects(service, template)) {
+        let selector = Selector::of(ensemble, service);
+        let all_ports = || of_service.ports.iter().flatten();
+        let selected = all_ports().filter_map(|port| selected_port(ensemble, port));
+        let selected: Vec<EndpointPort> = selected.collect();
+        let ports: Vec<EndpointPort> = match template.filter(|template| selects(service, template))
+        {
             Some(template) => {
-                let ports = of_service.ports.iter().flatten();
                 let port = |port| new_port(ensemble, spec, template, port);
-                ports.filter_map(port).collect()
+                all_ports().filter_map(port).collect()
             }
+            None if selector.was_changed() => selected.clone(),
             None => slice?.ports.clone().unwrap_or_default(),
         };
         let family = of_service.ip_families.iter().flatten().next();
         let is_headless = of_service.cluster_ip.as_deref() == Some("None");
-        (is_headless || !ports.is_empty()).then(|| OldService {
+        let is_for_clients = |port: &&EndpointPort| !matches!(port.port, Some(2888 | 3888));
+        let fits = !selected.is_empty() && ports.iter().filter(is_for_clients).eq(&selected);
+        let selector = Some(selector).filter(|s| s.was_changed() || (fits && !is_headless));
+        (is_headless || selector.is_some() || !ports.is_empty()).then(|| OldService {
             name,
+            selector,
             ports,
             is_ipv6: family.is_some_and(|family| family == "IPv6"),
             publishes_unready: of_service.publish_not_ready_addresses == Some(true),
@@ -109,19 +122,36 @@ fn new_port(
         _ if SECURE_PORTS.contains(&old) && tls != ClientTlsMode::Disabled => 2281,
         _ => return None,
     };
-    Some(EndpointPort {
-        name: Some(port.name.clone().unwrap_or_default()),
-        port: Some(new),
-        protocol: Some("TCP".to_owned()),
-        app_protocol: None,
-    })
+    Some(endpoint_port(port, new))
 }
 
-/// The slices with the new servers whose old pods are gone. None is created before there is such a server.
+/// The client port at which a port of a Service arrives if the Service selects the new pods.
+fn selected_port(ensemble: &ValidatedEnsemble, port: &ServicePort) -> Option<EndpointPort> {
+    let is_target = |(name, number): &(&str, i32)| match &port.target_port {
+        None => port.port == *number,
+        Some(IntOrString::Int(target)) => target == number,
+        Some(IntOrString::String(target)) => target == name,
+    };
+    let (_, number) = client_ports(ensemble).into_iter().find(is_target)?;
+    Some(endpoint_port(port, number))
+}
+
+fn endpoint_port(port: &ServicePort, number: i32) -> EndpointPort {
+    EndpointPort {
+        name: Some(port.name.clone().unwrap_or_default()),
+        port: Some(number),
+        protocol: Some("TCP".to_owned()),
+        app_protocol: None,
+    }
+}
+
+/// The slices with the new servers whose old pods are gone. None is created before there is such a server. `refused`
+/// names the Services whose selector could not be changed.
 pub(in crate::ensemble) fn endpoint_slices(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     record: Option<&MigrationStatus>,
+    refused: &[&str],
 ) -> Vec<EndpointSlice> {
     let Some((spec, record)) = ensemble.migration.as_ref().zip(record) else {
         return Vec::new();
@@ -131,7 +161,15 @@ pub(in crate::ensemble) fn endpoint_slices(
         ensemble.formation.complete || is_stopped
     };
     let slice = |service: &OldService| {
-        let servers = observed.voters.iter().filter(|(id, _)| has_moved(id));
+        let is_needed = service.selector.as_ref().is_none_or(|selector| {
+            let failed =
+                selector.was_reverted(ensemble) || refused.contains(&service.name.as_str());
+            failed && new_have_majority(ensemble, record)
+        });
+        let servers = observed
+            .voters
+            .iter()
+            .filter(|(id, _)| is_needed && has_moved(id));
         let endpoints = servers.filter_map(|(id, pod)| endpoint(service, spec.pod_of(*id), pod));
         let endpoints: Vec<Endpoint> = endpoints.collect();
         if endpoints.is_empty() && !service.has_slice {

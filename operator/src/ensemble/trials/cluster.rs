@@ -165,16 +165,10 @@ impl Cluster {
             ("get", "storageclasses") => Ok(json!({
                 "metadata": {"name": name}, "provisioner": "made-up", "allowVolumeExpansion": true,
             })),
-            ("patch", "persistentvolumeclaims") => {
-                let field = match body.get("spec") {
-                    Some(_) => "/spec/resources/requests/storage",
-                    None => "/metadata/annotations",
-                };
-                self.store.patch(target, &body, field)
-            }
+            ("patch", "persistentvolumeclaims" | "services") => self.store.patch(target, &body),
             ("patch", "statefulsets") => {
                 self.laws.backs_off = false;
-                self.store.annotate(target, &body)
+                self.store.patch(target, &body)
             }
             ("list", resource) => Ok(self.list(resource, query)),
             ("get", resource) => self.store.get(resource, name).cloned().ok_or(404),

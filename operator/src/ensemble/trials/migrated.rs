@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
+use super::laws::refusal;
 use super::life::{End, live};
 use super::old::{Migration, OLD};
 use super::store::target;
@@ -13,12 +14,16 @@ use crate::failpoints::{Action, Failpoints, Switch};
 /// Enough for three votes to move.
 const RECONCILES: u32 = 14;
 
-const CALLS: [&str; 4] = [
+const CALLS: [&str; 5] = [
+    "patch-services",
     "patch-statefulsets",
     "move-vote",
     "apply-endpointslices",
     "reconfigure-server",
 ];
+
+/// The old client Service. The headless one is called like the StatefulSet.
+const CLIENTS: &str = "clients";
 
 fn world() -> World {
     let mut cluster = Cluster::new(1, 3);
@@ -26,13 +31,32 @@ fn world() -> World {
     let from = json!({"fromEnsemble": {"statefulSet": OLD}});
     let begin = |object: &mut Value| object["spec"]["bootstrap"] = from;
     cluster.store.change("zkensembles", NAME, begin);
-    let spec = json!({"selector": {"app": OLD}, "ports": [{"port": 2181}]});
-    let service = json!({"metadata": {"name": OLD}, "spec": spec});
-    let created = cluster
-        .store
-        .create(&target("create", "services", OLD), service, clock());
-    created.unwrap();
+    for (name, address) in [(OLD, "None"), (CLIENTS, "10.96.0.9")] {
+        let spec =
+            json!({"clusterIP": address, "selector": {"app": OLD}, "ports": [{"port": 2181}]});
+        let service = json!({"metadata": {"name": name}, "spec": spec});
+        let create = target("create", "services", name);
+        cluster.store.create(&create, service, clock()).unwrap();
+    }
     World::new(cluster)
+}
+
+fn want(world: &World, stage: &str) {
+    let want = |object: &mut Value| object["spec"]["migration"] = json!({"stage": stage});
+    world.cluster().store.change("zkensembles", NAME, want);
+}
+
+/// How many endpoints the operator has published for a Service.
+fn endpoints(world: &World, service: &str) -> Option<usize> {
+    let cluster = world.cluster();
+    let slice = cluster
+        .store
+        .get("endpointslices", &format!("{service}-quorate-{NAME}"))?;
+    Some(slice["endpoints"].as_array().map_or(0, Vec::len))
+}
+
+fn client_selector(world: &World) -> Value {
+    world.cluster().store.get("services", CLIENTS).unwrap()["spec"]["selector"].clone()
 }
 
 /// Runs all stages. In each, the first operator has these failpoints, and another one goes on if it ends there.
@@ -45,23 +69,23 @@ pub(super) async fn migrate(switches: &[Switch]) -> Reached {
         lease_runs_out(&world);
         end
     };
-    let endpoints = || {
-        let cluster = world.cluster();
-        let slice = cluster.store.all("endpointslices").next();
-        slice.map(|slice| slice["endpoints"].as_array().map_or(0, Vec::len))
-    };
     for (stage, state, old, published) in [
         ("Follow", "Following", 3, None),
         ("Switch", "Switched", 0, Some(3)),
         ("Follow", "Following", 3, Some(0)),
         ("Finish", "Finished", 0, Some(3)),
     ] {
-        let want = |object: &mut Value| object["spec"]["migration"] = json!({"stage": stage});
-        world.cluster().store.change("zkensembles", NAME, want);
+        want(&world, stage);
         if operate(switches).await == End::Killed {
             operate(&[]).await;
         }
-        assert_eq!(endpoints(), published, "{stage} {switches:?}");
+        assert_eq!(endpoints(&world, OLD), published, "{stage} {switches:?}");
+        assert_eq!(endpoints(&world, CLIENTS), None, "{stage} {switches:?}");
+        let selector = match old {
+            0 => json!({"quorate.dev/ensemble": NAME, "quorate.dev/role": "voter"}),
+            _ => json!({"app": OLD}),
+        };
+        assert_eq!(client_selector(&world), selector, "{stage} {switches:?}");
         let cluster = world.cluster();
         let status = &cluster.ensemble()["status"];
         assert_eq!(
@@ -72,7 +96,11 @@ pub(super) async fn migrate(switches: &[Switch]) -> Reached {
     }
     world.cluster().store.remove("services", OLD);
     operate(&[]).await;
-    assert_eq!(endpoints(), None, "the slice goes with its Service");
+    assert_eq!(
+        endpoints(&world, OLD),
+        None,
+        "the slice goes with its Service"
+    );
     reached
 }
 
@@ -86,4 +114,43 @@ async fn a_migration_goes_on_where_an_operator_ended() {
         );
         migrate(&[Switch { site, nth, action }]).await;
     }
+}
+
+async fn reach(world: &World, stage: &str) {
+    want(world, stage);
+    live(world, "operator", &Failpoints::new(Vec::new()), RECONCILES).await;
+    lease_runs_out(world);
+}
+
+#[tokio::test]
+async fn a_selector_that_somebody_reverts_stays_and_a_slice_leads_to_the_new_servers() {
+    let world = world();
+    reach(&world, "Follow").await;
+    reach(&world, "Switch").await;
+    // As `kubectl apply` does it: the old keys come back, and ours stay.
+    let revert = |service: &mut Value| service["spec"]["selector"]["app"] = json!(OLD);
+    world.cluster().store.change("services", CLIENTS, revert);
+    let reverted = client_selector(&world);
+    reach(&world, "Switch").await;
+    assert_eq!(client_selector(&world), reverted);
+    assert_eq!(endpoints(&world, CLIENTS), Some(3));
+    reach(&world, "Follow").await;
+    assert_eq!(client_selector(&world), json!({"app": OLD}));
+    assert_eq!(endpoints(&world, CLIENTS), Some(0));
+}
+
+#[tokio::test]
+async fn a_refused_selector_is_reported_and_a_slice_leads_to_the_new_servers() {
+    let world = world();
+    world.cluster().laws.refuses = Some(|target, _| {
+        let is_it = target.verb == "patch" && target.resource == "services";
+        is_it.then(|| refusal(403, "Forbidden", "selectors are frozen", &[]))
+    });
+    reach(&world, "Follow").await;
+    reach(&world, "Switch").await;
+    assert_eq!(endpoints(&world, CLIENTS), Some(3));
+    let status = world.cluster().ensemble()["status"].clone();
+    assert_eq!(status["migration"]["state"], "Switched", "{status:#}");
+    let conditions = status["conditions"].to_string();
+    assert!(conditions.contains("selectors are frozen"), "{status:#}");
 }

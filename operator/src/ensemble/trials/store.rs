@@ -125,23 +125,12 @@ impl Store {
         Ok(self.put(key(target), written))
     }
 
-    /// A merge of one field, over the version that was seen.
-    pub(super) fn patch(&mut self, target: &Target, body: &Value, field: &str) -> Answer {
+    /// A merge patch, over the version that it names.
+    pub(super) fn patch(&mut self, target: &Target, body: &Value) -> Answer {
         let there = self.objects.get(&key(target)).ok_or(404_u16)?;
         check(&body["metadata"], there)?;
         let mut object = there.clone();
-        let value = body.pointer(field).ok_or(400_u16)?;
-        *object.pointer_mut(field).ok_or(400_u16)? = value.clone();
-        Ok(self.put(key(target), object))
-    }
-
-    /// A merge patch of annotations.
-    pub(super) fn annotate(&mut self, target: &Target, body: &Value) -> Answer {
-        let mut object = self.objects.get(&key(target)).ok_or(404_u16)?.clone();
-        let annotations = body["metadata"]["annotations"].as_object();
-        for (name, value) in annotations.ok_or(400_u16)? {
-            object["metadata"]["annotations"][name] = value.clone();
-        }
+        merge(&mut object, body);
         Ok(self.put(key(target), object))
     }
 
@@ -182,5 +171,19 @@ impl Store {
         object["metadata"]["resourceVersion"] = json!(self.next());
         self.objects.insert(key, object.clone());
         object
+    }
+}
+
+/// RFC 7386.
+fn merge(object: &mut Value, patch: &Value) {
+    let Some(fields) = patch.as_object() else {
+        return object.clone_from(patch);
+    };
+    for (name, value) in fields {
+        if !value.is_null() {
+            merge(&mut object[name], value);
+        } else if let Some(object) = object.as_object_mut() {
+            object.remove(name);
+        }
     }
 }

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::ensemble::migration::OldPod;
+use crate::ensemble::migration::{OldPod, selector_patches};
 use crate::fixtures::{healthy, valid_from_ensemble};
 
 fn service(name: &str, spec: &Value) -> Service {
@@ -69,10 +69,13 @@ fn old_services_lead_to_a_new_server_once_its_old_pod_is_gone() {
         moved: vec![3],
         ..MigrationStatus::default()
     };
-    assert_eq!(endpoint_slices(&ensemble, &observed, Some(&record)), []);
+    assert_eq!(
+        endpoint_slices(&ensemble, &observed, Some(&record), &[]),
+        []
+    );
 
     observed.old.pods.remove(&3);
-    let slices = endpoint_slices(&ensemble, &observed, Some(&record));
+    let slices = endpoint_slices(&ensemble, &observed, Some(&record), &[]);
     let expected = [
         "client tcp=2181 zookeeper-2=10.244.3.2/false",
         "headless f=2888 zookeeper-2=10.244.3.2/true",
@@ -81,8 +84,55 @@ fn old_services_lead_to_a_new_server_once_its_old_pod_is_gone() {
 
     // The old StatefulSet is deleted, and with it what the names of ports mean.
     observed.old.services = old_services(&ensemble, spec, None, &services(), &slices);
-    assert_eq!(endpoint_slices(&ensemble, &observed, Some(&record)), slices);
+    assert_eq!(
+        endpoint_slices(&ensemble, &observed, Some(&record), &[]),
+        slices
+    );
 
-    let back = endpoint_slices(&ensemble, &observed, Some(&MigrationStatus::default()));
+    let back = endpoint_slices(&ensemble, &observed, Some(&MigrationStatus::default()), &[]);
     assert_eq!(shown(&back), ["client tcp=2181", "headless f=2888"]);
+}
+
+#[test]
+fn a_selector_is_changed_only_where_the_target_ports_are_those_of_the_new_pods() {
+    let ensemble = valid_from_ensemble(3);
+    let spec = ensemble.migration.as_ref().unwrap();
+    let (plain, follower) = (json!({"port": 2181}), json!({"name": "f", "port": 2888}));
+    let by_name = json!({"name": "n", "port": 1, "targetPort": "zk"});
+    for (mut of_service, expected) in [
+        (json!({"ports": [plain, follower, {"port": 7000}]}), true),
+        (json!({"ports": [{"port": 1, "targetPort": 2181}]}), true),
+        (json!({"ports": [plain, by_name]}), false),
+        (json!({"ports": [follower]}), false),
+        (json!({"ports": [plain], "clusterIP": "None"}), false),
+    ] {
+        of_service["selector"] = json!({"app": "zookeeper"});
+        let services = [service("zk", &of_service)];
+        let found = old_services(&ensemble, spec, Some(&template()), &services, &[]);
+        assert_eq!(found[0].selector.is_some(), expected, "{of_service}");
+    }
+}
+
+#[test]
+fn the_client_service_selects_the_majority() {
+    let ensemble = valid_from_ensemble(3);
+    let spec = ensemble.migration.as_ref().unwrap();
+    let mut observed = healthy(&ensemble, 1);
+    let of_service = json!({"selector": {"app": "zookeeper"}, "ports": [{"port": 2181}]});
+    let services = [service("zk", &of_service)];
+    observed.old.services = old_services(&ensemble, spec, Some(&template()), &services, &[]);
+    for (moved, patches) in [(vec![], 0), (vec![3], 0), (vec![1, 3], 1)] {
+        let record = MigrationStatus {
+            moved,
+            ..MigrationStatus::default()
+        };
+        let record = Some(&record);
+        assert_eq!(
+            selector_patches(&ensemble, &observed, record).len(),
+            patches
+        );
+        assert_eq!(endpoint_slices(&ensemble, &observed, record, &[]), []);
+        let refused = endpoint_slices(&ensemble, &observed, record, &["zk"]);
+        assert_eq!(refused.len(), patches);
+    }
 }
