@@ -47,8 +47,10 @@ sim seeds="1000":
     {{ target }}/sim/quorate-sim bugs
 
 # Run the random tests of the operator's planner on a simulated cluster.
-walks walks="100000":
-    QUORATE_WALKS={{ walks }} {{ test }} --lib plan::walks
+planner runs="100000":
+    QUORATE_PLANNER_RUNS={{ runs }} {{ test }} --lib plan::random_tests
+
+alias walks := planner
 
 # Replay one seed of the simulator with its trace: just replay 8731 --servers 3
 replay seed *args:
@@ -164,4 +166,4 @@ twin *args="--requests 1000000": binaries
     {{ target }}/release/quorate-e2e twin {{ args }}
 
 # Run all tests that CI runs.
-test: check unit sim walks monitoring docs interop e2e
+test: check unit sim planner monitoring docs interop e2e

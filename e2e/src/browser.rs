@@ -213,7 +213,7 @@ impl Browser {
     ///
     /// # Errors
     /// When the browser does not answer.
-    pub fn complaints(&self) -> Result<Vec<String>> {
+    pub fn problems(&self) -> Result<Vec<String>> {
         let entries = self.command("se/log", json!({"type": "browser"}))?;
         let entries = entries.as_array().context("no log")?;
         let loud = entries.iter().filter(|e| {

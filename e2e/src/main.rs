@@ -9,7 +9,6 @@ use clap::{Parser, Subcommand};
 use quorate_e2e::cluster::{self, Layout, network};
 use quorate_e2e::disk_faults;
 use quorate_e2e::docs;
-use quorate_e2e::handover;
 use quorate_e2e::histories;
 use quorate_e2e::image::{self, Image};
 use quorate_e2e::kube;
@@ -24,6 +23,7 @@ use quorate_e2e::progress::Progress;
 use quorate_e2e::reconfig;
 use quorate_e2e::suites;
 use quorate_e2e::tools::Tools;
+use quorate_e2e::transfers;
 use quorate_e2e::twin;
 
 /// The name of the cluster where none is given.
@@ -72,7 +72,8 @@ enum Job {
     /// Test all kinds of reconfigurations, with and without the loss of the leader.
     ReconfigMatrix(reconfig::Arguments),
     /// Test leadership transfers and killed leaders while clients write and watch.
-    Handover(handover::Plan),
+    #[command(alias = "handover")]
+    Transfers(transfers::Plan),
     /// Test all memory limits of servers with little memory at once.
     Limits(limits::Plan),
     /// Take the screenshots for docs/images.
@@ -264,7 +265,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::ReconfigMatrix(job) => reconfig::run(&progress, &job)?,
         Job::Pictures(job) => pictures::run(&progress, &job)?,
         Job::Limits(plan) => limits::run(&progress, &plan)?,
-        Job::Handover(plan) => handover::run(&progress, &plan)?,
+        Job::Transfers(plan) => transfers::run(&progress, &plan)?,
         Job::Twin(job) => twin::job::run(&progress, &job)?,
     }
     Ok(ExitCode::SUCCESS)

@@ -21,8 +21,8 @@ use crate::ensemble::observers::ObserverGroup;
 use crate::ensemble::retained::Origin;
 use crate::ensemble::validate::{Defaults, ValidatedEnsemble, validate};
 use crate::members::{
-    BackupReport, ConfigVersion, History, Learner, MasterKey, MemberReport, ReportedConfig,
-    ReportedRole, ReportedSettings,
+    BackupReport, ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole,
+    ReportedSettings, RootKey,
 };
 
 /// The present of all tests; everything in the fixtures is an hour older.
@@ -36,7 +36,7 @@ pub(crate) fn seconds_ago(seconds: i64) -> Timestamp {
 
 pub(crate) fn defaults() -> Defaults {
     Defaults {
-        key: MasterKey::from_bytes(&[7; 32]).unwrap().into(),
+        key: RootKey::from_bytes(&[7; 32]).unwrap().into(),
         server_image: "registry.example/quorate:1".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
         operator_namespace: "quorate-system".to_owned(),
@@ -212,17 +212,17 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
             template_fingerprint: Some(build::template_fingerprint(
                 ensemble,
                 Servers::Voters,
-                &build::Stamps::default(),
+                &build::ConfigHashes::default(),
             )),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            slots: ensemble.formation.voters,
+            voter_replicas: ensemble.formation.voters,
             identity: SetIdentity {
                 uid: "uid-of-set".to_owned(),
                 version: "7".to_owned(),
             },
             claim_size: Some(ensemble.storage_size.clone()),
-            settings_stamp: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
         voters: voters.collect(),
@@ -247,7 +247,7 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
             .map_or_else(BackupPod::default, |_| backed_up(ensemble, leader)),
         certificates: None,
         services: BTreeMap::new(),
-        surplus: Vec::new(),
+        to_prune: Vec::new(),
         versions: BTreeMap::new(),
         ..Observed::default()
     }
@@ -255,8 +255,8 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
 
 /// A server with its agent, which has uploaded everything.
 fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
-    let stamps = build::Stamps::default();
-    let template = build::template_fingerprint(ensemble, Servers::Backup, &stamps);
+    let config_hashes = build::ConfigHashes::default();
+    let template = build::template_fingerprint(ensemble, Servers::Backup, &config_hashes);
     let mut pod = voter(ensemble, BACKUP_ID, &ensemble.founders().voters, leader);
     pod.pod = ensemble.backup_pod();
     if let Some(report) = &mut pod.report {
@@ -267,9 +267,9 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             template_fingerprint: Some(template),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            slots: 1,
+            voter_replicas: 1,
             claim_size: Some(ensemble.storage_size.clone()),
-            settings_stamp: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
         pod: Some(pod),
@@ -308,14 +308,14 @@ fn observers(
             template_fingerprint: Some(build::template_fingerprint(
                 ensemble,
                 servers,
-                &build::Stamps::default(),
+                &build::ConfigHashes::default(),
             )),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            slots: group.replicas,
+            voter_replicas: group.replicas,
             identity: SetIdentity::default(),
             claim_size: None,
-            settings_stamp: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
         pods: group.wanted().map(|id| (id, pod(id))).collect(),
@@ -347,7 +347,7 @@ pub(crate) fn voter(
         ip: Some(IpAddr::V4(Ipv4Addr::new(10, 244, id, 2))),
         report: Some(MemberReport {
             server_id: id,
-            life: "first".to_owned(),
+            instance_id: "first".to_owned(),
             role: if id == leader {
                 ReportedRole::Leader
             } else {

@@ -11,7 +11,7 @@ use kube::Client;
 use kube::api::{Api, PostParams};
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::members::{Credential, KEY_LEN, MasterKey};
+use crate::members::{Credential, KEY_LEN, RootKey};
 
 /// Key of the Secret's data.
 const FIELD: &str = "key";
@@ -52,7 +52,7 @@ pub enum KeyError {
 pub struct OperatorKey {
     /// Where it is; `None`: it stays as it is.
     place: Option<Place>,
-    known: Arc<Mutex<MasterKey>>,
+    known: Arc<Mutex<RootKey>>,
 }
 
 /// Where the Secret is.
@@ -62,8 +62,8 @@ struct Place {
     name: String,
 }
 
-impl From<MasterKey> for OperatorKey {
-    fn from(key: MasterKey) -> Self {
+impl From<RootKey> for OperatorKey {
+    fn from(key: RootKey) -> Self {
         Self {
             place: None,
             known: Arc::new(Mutex::new(key)),
@@ -95,7 +95,7 @@ impl OperatorKey {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, MasterKey> {
+    fn known(&self) -> MutexGuard<'_, RootKey> {
         // A key is whole after any panic.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -123,8 +123,8 @@ pub async fn ensure(client: &Client, namespace: &str, name: &str) -> Result<Oper
 async fn read(
     client: &Client,
     Place { namespace, name }: &Place,
-    known: Option<&MasterKey>,
-) -> Result<MasterKey, KeyError> {
+    known: Option<&RootKey>,
+) -> Result<RootKey, KeyError> {
     let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let failed = |source| KeyError::Api {
         name: name.clone(),
@@ -146,7 +146,7 @@ async fn read(
     let data = found.data.unwrap_or_default();
     let of = |field: &'static str| {
         let bytes = data.get(field);
-        let key = bytes.and_then(|bytes| MasterKey::from_bytes(&bytes.0));
+        let key = bytes.and_then(|bytes| RootKey::from_bytes(&bytes.0));
         key.ok_or_else(|| KeyError::Unusable {
             name: name.clone(),
             field,
@@ -160,7 +160,7 @@ async fn read(
 }
 
 /// A Secret with a new key, and the one before it.
-fn fresh(name: &str, previous: Option<&MasterKey>) -> Result<Secret, KeyError> {
+fn fresh(name: &str, previous: Option<&RootKey>) -> Result<Secret, KeyError> {
     let mut bytes = [0; KEY_LEN];
     let len = getrandom(&mut bytes, GetRandomFlags::empty());
     // A request this short is answered whole.

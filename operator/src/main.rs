@@ -313,7 +313,7 @@ async fn work(
     };
     let ended = tokio::select! {
         () = controller::run(Arc::new(context), scope, stopped(stop)) => Ok(()),
-        // Nothing of it may go on: the process ends, and its next life waits for the Lease.
+        // Nothing of it may go on: the process ends, and the next one waits for the Lease.
         () = leadership.lost() => Err(anyhow::anyhow!("another operator may be active")),
     };
     metrics.leads(false);

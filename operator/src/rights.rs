@@ -71,7 +71,7 @@ fn granted() -> BTreeSet<Rule> {
 }
 
 /// The rows of the table.
-fn told() -> BTreeSet<Rule> {
+fn reported() -> BTreeSet<Rule> {
     let page = file("docs/operator-rights.md");
     let (_, table) = page
         .split_once("\n| where | resource | verbs | what for |\n")
@@ -97,10 +97,10 @@ fn told() -> BTreeSet<Rule> {
 
 #[test]
 fn page_has_each_rule_of_the_role_and_no_other() {
-    let (granted, told) = (granted(), told());
+    let (granted, reported) = (granted(), reported());
     assert!(granted.len() > 15, "{granted:?}");
-    let missing: Vec<_> = granted.difference(&told).collect();
-    let invented: Vec<_> = told.difference(&granted).collect();
+    let missing: Vec<_> = granted.difference(&reported).collect();
+    let invented: Vec<_> = reported.difference(&granted).collect();
     assert!(
         missing.is_empty(),
         "not in docs/operator-rights.md: {missing:?}"

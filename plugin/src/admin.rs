@@ -1,4 +1,4 @@
-//! The admin port of a server: its status, and the request to pass on the lead. What comes through a
+//! The admin port of a server: its status, and the request to transfer the leadership. What comes through a
 //! port-forward comes from loopback inside of the pod, and so the server does what it says.
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::text::clean;
 /// How long one server may take to tell its status, the way to it included.
 const STATUS_WITHIN: Duration = Duration::from_secs(4);
 
-/// How long a hand-over may take beyond its deadline.
+/// How long a leadership transfer may take beyond its deadline.
 const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
 
 /// How long the last writes may take to the store.
@@ -53,7 +53,7 @@ fn read_status(status: StatusCode, body: &[u8]) -> Result<Report, String> {
     serde_json::from_slice(body).map_err(|error| format!("its answer is not valid: {error}"))
 }
 
-/// Has the leader in a pod pass on the lead; returns who leads then.
+/// Has the leader in a pod transfer the leadership; returns who leads then.
 ///
 /// # Errors
 /// When it refuses, with its reason, or does not answer.
@@ -135,10 +135,10 @@ pub async fn backup(
 /// An answer with an error is one, too, if it says how far the backup is.
 fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupReport, String> {
     let report: Option<BackupReport> = serde_json::from_slice(body).ok();
-    let is_told = |report: &BackupReport| status == StatusCode::OK || report.error.is_some();
+    let is_reported = |report: &BackupReport| status == StatusCode::OK || report.error.is_some();
     let words = || clean(String::from_utf8_lossy(body).trim());
     report
-        .filter(is_told)
+        .filter(is_reported)
         .ok_or_else(|| format!("{status}: {}", words()))
 }
 

@@ -15,7 +15,7 @@ const WAIT_MAX_S: u64 = 24 * 60 * 60;
 pub struct Arguments {
     /// Which cluster, and where in it.
     #[command(flatten)]
-    pub reach: Reach,
+    pub connection: ConnectionOptions,
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
@@ -23,7 +23,7 @@ pub struct Arguments {
 
 /// Which cluster, and where in it: the options of kubectl.
 #[derive(Debug, Default, Args)]
-pub struct Reach {
+pub struct ConnectionOptions {
     /// Namespace of the ensemble [default: that of the context]
     #[arg(short, long, global = true)]
     pub namespace: Option<String>,
@@ -237,7 +237,7 @@ mod tests {
     fn words_of_the_shell_stand_behind_two_dashes() {
         let words = "x zk orders -n shop -- --json ls -R /";
         let parsed = Arguments::try_parse_from(words.split(' ')).unwrap();
-        assert_eq!(parsed.reach.namespace.as_deref(), Some("shop"));
+        assert_eq!(parsed.connection.namespace.as_deref(), Some("shop"));
         let Command::Zk(zk) = parsed.command else {
             panic!("{parsed:?}");
         };

@@ -14,7 +14,7 @@ use quorate_operator::ensemble::build::ENSEMBLE_LABEL;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::arguments::Reach;
+use crate::arguments::ConnectionOptions;
 use crate::failure::{Asked, Failure, chain};
 use crate::proxy;
 
@@ -53,34 +53,34 @@ impl Cluster {
     ///
     /// # Errors
     /// When none is named, or its configuration cannot be used.
-    pub async fn reach(reach: &Reach) -> Result<Self, Failure> {
+    pub async fn connect(options: &ConnectionOptions) -> Result<Self, Failure> {
         let unusable = |error: &dyn std::error::Error| Failure::NoCluster(chain(error));
-        let options = KubeConfigOptions {
-            context: reach.context.clone(),
+        let chosen = KubeConfigOptions {
+            context: options.context.clone(),
             ..KubeConfigOptions::default()
         };
-        let mut config = match (&reach.kubeconfig, &reach.context) {
+        let mut config = match (&options.kubeconfig, &options.context) {
             (Some(path), _) => {
                 let file = Kubeconfig::read_from(path).map_err(|e| unusable(&e))?;
-                let config = Config::from_custom_kubeconfig(file, &options).await;
+                let config = Config::from_custom_kubeconfig(file, &chosen).await;
                 config.map_err(|e| unusable(&e))?
             }
             (None, Some(_)) => {
-                let config = Config::from_kubeconfig(&options).await;
+                let config = Config::from_kubeconfig(&chosen).await;
                 config.map_err(|e| unusable(&e))?
             }
             (None, None) => Config::infer().await.map_err(|e| unusable(&e))?,
         };
-        let file = match &reach.kubeconfig {
+        let file = match &options.kubeconfig {
             Some(path) => Kubeconfig::read_from(path),
             None => Kubeconfig::read(),
         };
         let named = file.ok();
-        let named = named.and_then(|file| proxy::named(&file, reach.context.as_deref()));
+        let named = named.and_then(|file| proxy::named(&file, options.context.as_deref()));
         let variable = |name: &str| std::env::var(name).ok();
         config.proxy_url =
             proxy::choose(&config.cluster_url, named, variable).map_err(Failure::NoCluster)?;
-        let namespace = reach.namespace.clone();
+        let namespace = options.namespace.clone();
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).map_err(|e| unusable(&e))?;
         Ok(Self { client, namespace })
@@ -324,11 +324,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("config");
         std::fs::write(&path, kubeconfig.to_string()).unwrap();
-        let reach = Reach {
+        let options = ConnectionOptions {
             kubeconfig: Some(path),
-            ..Reach::default()
+            ..ConnectionOptions::default()
         };
-        let cluster = Cluster::reach(&reach).await.unwrap();
+        let cluster = Cluster::connect(&options).await.unwrap();
         let answer = json!({
             "apiVersion": "quorate.dev/v1alpha1", "kind": "ZkEnsemble",
             "metadata": { "name": "orders", "namespace": "shop" },

@@ -40,7 +40,7 @@ pub enum Failure {
         verb: &'static str,
         /// On what.
         resource: &'static str,
-        /// Where.
+        /// Name of the namespace.
         namespace: String,
     },
     /// The API server said no, or nothing.
@@ -50,7 +50,7 @@ pub enum Failure {
         verb: &'static str,
         /// Of what.
         resource: &'static str,
-        /// Where.
+        /// Name of the namespace.
         namespace: String,
         /// Why not.
         why: String,
@@ -88,7 +88,7 @@ pub enum Failure {
     /// A server said no.
     #[error("{pod} refused: {why}")]
     Refused {
-        /// Who.
+        /// Name of the pod.
         pod: String,
         /// Its words.
         why: String,
@@ -96,7 +96,7 @@ pub enum Failure {
     /// A server gave no answer.
     #[error("{pod} did not answer: {why}; to see whether it was done, run kubectl quorate status")]
     Silent {
-        /// Who.
+        /// Name of the pod.
         pod: String,
         /// How that showed.
         why: String,

@@ -1,4 +1,4 @@
-//! `kubectl quorate`: looks at ensembles, passes on the lead, restarts servers, opens a shell.
+//! `kubectl quorate`: looks at ensembles, transfers the leadership, restarts servers, opens a shell.
 //!
 //! ```text
 //! arguments --> cluster (objects) ---+

@@ -28,7 +28,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         .enable_all()
         .build()
         .map_err(|error| Failure::System("cannot start the runtime", error))?;
-    let cluster = runtime.block_on(Cluster::reach(&arguments.reach))?;
+    let cluster = runtime.block_on(Cluster::connect(&arguments.connection))?;
     match &arguments.command {
         Command::Status(asked) => runtime.block_on(status::run(&cluster, asked)),
         Command::Transfer(asked) => runtime.block_on(transfer::run(&cluster, asked)),

@@ -24,7 +24,7 @@ const LASTS: SignedDuration = SignedDuration::from_secs(15);
 const LOOKS: u32 = 4;
 
 /// Between two of them: an operator that works renews every two seconds.
-const PACE: Duration = Duration::from_millis(1_500);
+const INTERVAL: Duration = Duration::from_millis(1_500);
 
 /// The operators of a cluster; `None` where the person may not look for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,10 +63,10 @@ impl Operators {
 
 /// Looks for operators, and whether they work.
 pub async fn look(cluster: &Cluster) -> Operators {
-    look_at_pace(cluster, PACE).await
+    look_with_interval(cluster, INTERVAL).await
 }
 
-async fn look_at_pace(cluster: &Cluster, pace: Duration) -> Operators {
+async fn look_with_interval(cluster: &Cluster, interval: Duration) -> Operators {
     let api: Api<Deployment> = Api::all(cluster.client.clone());
     let params = ListParams::default().labels(SELECTOR).limit(OPERATORS_MAX);
     let Ok(list) = api.list(&params).await else {
@@ -74,7 +74,7 @@ async fn look_at_pace(cluster: &Cluster, pace: Duration) -> Operators {
     };
     let looked = list.items.iter().map(|deployment| async move {
         let mut operator = Operator::read(deployment);
-        operator.trouble = trouble(cluster, &operator, pace).await;
+        operator.trouble = trouble(cluster, &operator, interval).await;
         operator
     });
     Operators(Some(join_all(looked).await))
@@ -104,7 +104,7 @@ impl Operator {
 }
 
 /// Why none of these operators works.
-async fn trouble(cluster: &Cluster, operator: &Operator, pace: Duration) -> Option<String> {
+async fn trouble(cluster: &Cluster, operator: &Operator, interval: Duration) -> Option<String> {
     let (name, namespace) = (&operator.name, &operator.namespace);
     let no_pod = format!("no pod of the Deployment {name} in {namespace} is available");
     let api: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
@@ -126,7 +126,7 @@ async fn trouble(cluster: &Cluster, operator: &Operator, pace: Duration) -> Opti
         }
         before = renewed;
         if look + 1 < LOOKS {
-            tokio::time::sleep(pace).await;
+            tokio::time::sleep(interval).await;
         }
     }
     let lease = format!("the Lease {} in {namespace}", operator.lease);
@@ -194,8 +194,8 @@ mod tests {
             LEASES => lease(),
             _ => panic!("{path}"),
         });
-        let pace = Duration::from_millis(1);
-        look_at_pace(&cluster, pace).await.absence("shop")
+        let interval = Duration::from_millis(1);
+        look_with_interval(&cluster, interval).await.absence("shop")
     }
 
     fn one(available: i32, scope: &str) -> Answer {

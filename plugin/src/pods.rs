@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn last_words_of_a_container_are_told() {
+    fn last_words_of_a_container_are_reported() {
         let waits = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
         let ended = json!({ "terminated": {
             "exitCode": 2, "message": "starts\nzoo.cfg: tickTime=soon: not a number\n\n",

@@ -24,7 +24,7 @@ const NOT_ALLOWED: &str = "permission denied";
 
 /// One ensemble for programs.
 #[derive(Serialize)]
-struct Told {
+struct Summary {
     #[serde(flatten)]
     view: View,
     /// What to do next.
@@ -55,11 +55,11 @@ pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
         views.push(assemble(&looked));
     }
     if asked.output == Some(Form::Json) {
-        let told = views.into_iter().map(|view| Told {
+        let reported = views.into_iter().map(|view| Summary {
             next: next_steps(&view),
             view,
         });
-        let ensembles: Vec<Told> = told.collect();
+        let ensembles: Vec<Summary> = reported.collect();
         let document = serde_json::json!({ "ensembles": ensembles });
         anstream::println!("{}", serde_json::to_string_pretty(&document)?);
         return Ok(0);
@@ -109,7 +109,7 @@ pub async fn look(cluster: &Cluster, object: ZkEnsemble) -> Result<Looked, Failu
         .into_iter()
         .map(|(pod, answer)| {
             let answer = match answer {
-                Ok(report) => Answer::Told(Box::new(report)),
+                Ok(report) => Answer::Summary(Box::new(report)),
                 Err(why) if why.starts_with(NOT_ALLOWED) => {
                     remarks.insert(format!(
                         "the roles are taken from the status of the ensemble: {why}"

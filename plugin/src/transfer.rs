@@ -1,4 +1,4 @@
-//! `kubectl quorate transfer`: has the leader pass on the lead.
+//! `kubectl quorate transfer`: has the leader transfer the leadership.
 
 use quorate_operator::crd::ZkEnsemble;
 
@@ -10,7 +10,7 @@ use crate::forward;
 use crate::status::look;
 use crate::view::{Answer, Member, Role, View, assemble};
 
-/// Passes on the lead and tells who leads; returns the exit code.
+/// Transfers the leadership and tells who leads; returns the exit code.
 ///
 /// # Errors
 /// When the person may not ask the servers, nobody leads, the wanted leader is no voter, or the leader refuses.
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_may_not_ask_the_servers_is_told_which_right_is_missing() {
+    async fn who_may_not_ask_the_servers_learns_which_right_is_missing() {
         let looked = made_up::healthy().looked();
         let object = serde_json::json!(looked.object);
         let pods: Vec<_> = looked

@@ -135,7 +135,7 @@ fn conditions(out: &mut Lines, view: &View, width: usize) {
     let indent = kinds + 2 + "Unknown".len() + 2;
     for condition in &view.conditions {
         let kind = pad(&condition.kind, kinds);
-        let status = paint(verdict(condition), pad(&condition.status, "Unknown".len()));
+        let status = paint(style_of(condition), pad(&condition.status, "Unknown".len()));
         let reason = pad(&condition.reason, reasons);
         let room = width.saturating_sub(indent + reasons + 2);
         if room >= MESSAGE_WIDTH_MIN {
@@ -155,7 +155,7 @@ fn conditions(out: &mut Lines, view: &View, width: usize) {
 }
 
 /// Whether a condition is as it should be.
-fn verdict(condition: &Condition) -> Style {
+fn style_of(condition: &Condition) -> Style {
     let good = match condition.kind.as_str() {
         condition_type::PROGRESSING => return Style::new(),
         condition_type::DEGRADED => "False",

@@ -140,7 +140,7 @@ pub enum Role {
     Follower,
     /// It follows without a vote.
     Observer,
-    /// It is being brought level, or has no vote yet.
+    /// It is being synchronized, or has no vote yet.
     Joining,
     /// It looks for a leader.
     Looking,

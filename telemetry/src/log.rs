@@ -299,17 +299,17 @@ mod tests {
     #[test]
     fn who_asked_for_a_while_goes_first() {
         let log = Log::unread();
-        let told = |log: &Log| (log.in_force().levels, log.in_force().source);
-        assert_eq!(told(&log), ("info".to_owned(), Source::Start));
+        let reported = |log: &Log| (log.in_force().levels, log.in_force().source);
+        assert_eq!(reported(&log), ("info".to_owned(), Source::Start));
         log.set(Some(levels("warn")));
         let first = log.ask(levels("debug"), Duration::from_mins(1));
         let second = log.ask(levels("trace"), Duration::from_mins(2));
         log.end(first);
-        assert_eq!(told(&log), ("trace".to_owned(), Source::Request));
+        assert_eq!(reported(&log), ("trace".to_owned(), Source::Request));
         assert!(log.in_force().left > Some(Duration::from_mins(1)));
         assert_ne!(first, second);
         log.end_all();
-        assert_eq!(told(&log), ("warn".to_owned(), Source::Settings));
+        assert_eq!(reported(&log), ("warn".to_owned(), Source::Settings));
         assert_eq!(log.in_force().left, None);
     }
 }

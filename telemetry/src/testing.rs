@@ -190,7 +190,7 @@ async fn take(
     if *got.refuses.lock().unwrap_or_else(PoisonError::into_inner) {
         return Ok(answer(StatusCode::FORBIDDEN, Vec::new()));
     }
-    let Ok(told) = ExportTraceServiceRequest::decode(body) else {
+    let Ok(reported) = ExportTraceServiceRequest::decode(body) else {
         return Ok(answer(StatusCode::BAD_REQUEST, Vec::new()));
     };
     got.headers
@@ -200,15 +200,15 @@ async fn take(
     got.spans
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
-        .extend(spans(told));
+        .extend(spans(reported));
     got.more.notify_waiters();
     let response = ExportTraceServiceResponse::default();
     Ok(answer(StatusCode::OK, response.encode_to_vec()))
 }
 
-fn spans(told: ExportTraceServiceRequest) -> Vec<Span> {
+fn spans(reported: ExportTraceServiceRequest) -> Vec<Span> {
     let mut spans = Vec::new();
-    for of_program in told.resource_spans {
+    for of_program in reported.resource_spans {
         let resource = of_program
             .resource
             .map(|r| r.attributes)

@@ -48,7 +48,7 @@ figures! {
     /// The longest time without any reply, ms.
     Pause = "longest_pause_ms", "longest pause ms", 1;
     /// Time until the last of many clients was told of a change, ms.
-    LastTold = "last_told_ms", "all told ms", 2;
+    LastReported = "last_told_ms", "all told ms", 2;
     /// Processor time of the servers per request, us.
     ServerTime = "server_us_per_request", "server us/request", 1;
     /// Processor time of the servers until they serve, s.

@@ -34,7 +34,7 @@ pub trait Source {
 
 /// When requests are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pace {
+pub enum Schedule {
     /// Each session has so many under way: a reply is followed by the next request.
     Closed(usize),
     /// So many per second, whether the servers answer or not. Latencies count from when a request was to be
@@ -72,10 +72,10 @@ pub struct Generator {
 
 /// What a session heard.
 #[derive(Debug, Clone, Copy)]
-pub struct Told {
-    /// Which.
+pub struct Received {
+    /// Index of the session.
     pub session: usize,
-    /// What.
+    /// What the client received.
     pub heard: Heard,
     /// When, ns on the generator's clock.
     pub at: u64,
@@ -142,15 +142,15 @@ impl Generator {
     pub fn run(
         &mut self,
         source: &mut impl Source,
-        pace: Pace,
+        schedule: Schedule,
         until: Until,
         record: &mut Record,
     ) -> Result<()> {
         let began = self.now();
         record.begin(began);
-        match pace {
-            Pace::Closed(under_way) => self.run_closed(source, under_way, began, until, record),
-            Pace::Open(rate) => self.run_open(source, rate, began, until, record),
+        match schedule {
+            Schedule::Closed(under_way) => self.run_closed(source, under_way, began, until, record),
+            Schedule::Open(rate) => self.run_open(source, rate, began, until, record),
         }
     }
 
@@ -173,9 +173,9 @@ impl Generator {
             }
         }
         self.write_all()?;
-        let mut told = Vec::new();
-        while self.turn(end, &mut told)? < end {
-            for Told { session, heard, at } in told.drain(..) {
+        let mut reported = Vec::new();
+        while self.turn(end, &mut reported)? < end {
+            for Received { session, heard, at } in reported.drain(..) {
                 let Heard::Reply { due } = heard else {
                     continue;
                 };
@@ -190,7 +190,7 @@ impl Generator {
                 return Ok(());
             }
         }
-        record_all(&told, record)?;
+        record_all(&reported, record)?;
         self.finish(record)
     }
 
@@ -204,7 +204,7 @@ impl Generator {
     ) -> Result<()> {
         let end = began.saturating_add(nanos(until.time));
         let sessions = u64::try_from(self.sessions())?;
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         let mut n = 0;
         loop {
             let now = self.now();
@@ -227,8 +227,8 @@ impl Generator {
             if due >= end || n >= until.requests {
                 return self.finish(record);
             }
-            self.turn(due, &mut told)?;
-            record_all(&told, record)?;
+            self.turn(due, &mut reported)?;
+            record_all(&reported, record)?;
         }
     }
 
@@ -238,16 +238,16 @@ impl Generator {
     /// When one does not come.
     pub fn finish(&mut self, record: &mut Record) -> Result<()> {
         let limit = self.now().saturating_add(nanos(REPLY_LIMIT));
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         while self.under_way() > 0 {
-            if self.turn(limit, &mut told)? >= limit {
+            if self.turn(limit, &mut reported)? >= limit {
                 let seconds = REPLY_LIMIT.as_secs();
                 bail!(
                     "{} replies did not come within {seconds} s",
                     self.under_way()
                 );
             }
-            record_all(&told, record)?;
+            record_all(&reported, record)?;
         }
         Ok(())
     }
@@ -295,14 +295,14 @@ impl Generator {
         Ok(())
     }
 
-    /// Waits until something comes, but not longer than `until`; puts into `told` what came, and returns the
+    /// Waits until something comes, but not longer than `until`; puts into `reported` what came, and returns the
     /// time.
     ///
     /// # Errors
     /// When a connection is lost, a request was refused, or somebody wants it to stop.
-    pub fn turn(&mut self, until: u64, told: &mut Vec<Told>) -> Result<u64> {
+    pub fn turn(&mut self, until: u64, reported: &mut Vec<Received>) -> Result<u64> {
         stop::check()?;
-        told.clear();
+        reported.clear();
         let now = self.now();
         if now >= self.next_ping {
             self.keep_sessions()?;
@@ -324,7 +324,7 @@ impl Generator {
                 let at = nanos(clock.elapsed());
                 while let Some(heard) = connection.take_heard()? {
                     let session = key;
-                    told.push(Told { session, heard, at });
+                    reported.push(Received { session, heard, at });
                 }
             }
         }
@@ -369,10 +369,10 @@ fn due_after(n: u64, rate: u64) -> u64 {
     u64::try_from(nanos).unwrap_or(u64::MAX)
 }
 
-fn record_all(told: &[Told], record: &mut Record) -> Result<()> {
-    for told in told {
-        if let Heard::Reply { due } = told.heard {
-            record.reply(due, told.at)?;
+fn record_all(reported: &[Received], record: &mut Record) -> Result<()> {
+    for reported in reported {
+        if let Heard::Reply { due } = reported.heard {
+            record.reply(due, reported.at)?;
         }
     }
     Ok(())
@@ -435,7 +435,7 @@ mod tests {
         Some(frame)
     }
 
-    fn run(together: usize, pause: Duration, pace: Pace, until: Until) -> (Record, usize) {
+    fn run(together: usize, pause: Duration, schedule: Schedule, until: Until) -> (Record, usize) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::scope(|scope| {
@@ -443,7 +443,7 @@ mod tests {
             let mut record = Record::new(Duration::from_millis(50)).unwrap();
             let mut generator = Generator::connect(&[address], 1).unwrap();
             let mut traffic = Traffic::new(Job::Set, 10, 100);
-            let ran = generator.run(&mut traffic, pace, until, &mut record);
+            let ran = generator.run(&mut traffic, schedule, until, &mut record);
             ran.unwrap();
             drop(generator);
             (record, server.join().unwrap())
@@ -457,7 +457,7 @@ mod tests {
             requests: 1_000,
         };
         // The server would wait for ever for a request that is not sent before a reply comes.
-        let (record, served) = run(8, Duration::ZERO, Pace::Closed(8), until);
+        let (record, served) = run(8, Duration::ZERO, Schedule::Closed(8), until);
         assert_eq!((record.replies(), served), (1_000, 1_000));
     }
 
@@ -465,7 +465,7 @@ mod tests {
     fn a_pause_counts_for_each_request_that_was_due_in_it() {
         let until = Until::time(Duration::from_millis(500));
         let pause = Duration::from_millis(300);
-        let (record, served) = run(1, pause, Pace::Open(1_000), until);
+        let (record, served) = run(1, pause, Schedule::Open(1_000), until);
         assert_eq!((record.replies(), served), (500, 500));
         // Those of the first 200 ms waited for more than 100.
         assert!(record.quantile(0.61) > 99.0, "{}", record.quantile(0.61));

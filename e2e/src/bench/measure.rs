@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use super::figure::{Chart, Figure, Figures, Line};
 use super::fleet::{Fleet, Usage};
-use super::generator::{Generator, Pace, Source, Until};
+use super::generator::{Generator, Schedule, Source, Until};
 use super::record::{Record, Slice};
 use super::usage;
 
@@ -89,15 +89,15 @@ pub fn measure(
     fleet: &mut Fleet,
     generator: &mut Generator,
     source: &mut impl Source,
-    pace: Pace,
+    schedule: Schedule,
     time: Duration,
 ) -> Result<(Figures, Vec<Chart>)> {
     let slice = (time / SLICES).max(SLICE_MIN);
     let warm_up = Until::time(time / WARM_UP_DIVISOR);
-    generator.run(source, pace, warm_up, &mut Record::new(slice)?)?;
+    generator.run(source, schedule, warm_up, &mut Record::new(slice)?)?;
     let meter = Meter::new(fleet)?;
     let mut record = Record::new(slice)?;
-    generator.run(source, pace, Until::time(time), &mut record)?;
+    generator.run(source, schedule, Until::time(time), &mut record)?;
     let figures = meter.figures(fleet, &record)?;
     Ok((figures, vec![latency_chart(&record)]))
 }

@@ -40,7 +40,7 @@ impl fmt::Debug for Poller {
 /// A socket that can be read or written.
 #[derive(Debug, Clone, Copy)]
 pub struct Ready {
-    /// Which.
+    /// Index of the node.
     pub key: usize,
     /// Whether there is something to read, or an error to fetch.
     pub read: bool,

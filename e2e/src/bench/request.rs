@@ -14,33 +14,33 @@ pub const PING_XID: i32 = -2;
 pub enum Request<'a> {
     /// getData.
     Get {
-        /// What.
+        /// Path of the node.
         path: &'a [u8],
         /// Set a watch.
         watch: bool,
     },
     /// exists.
     Exists {
-        /// What.
+        /// Path of the node.
         path: &'a [u8],
     },
     /// setData, of any version.
     Set {
-        /// What.
+        /// Path of the node.
         path: &'a [u8],
         /// The new data.
         data: &'a [u8],
     },
     /// create of a persistent node that anyone may use.
     Create {
-        /// What.
+        /// Path of the node.
         path: &'a [u8],
         /// Its data.
         data: &'a [u8],
     },
     /// delete, of any version.
     Delete {
-        /// What.
+        /// Path of the node.
         path: &'a [u8],
     },
     /// Keeps the session.

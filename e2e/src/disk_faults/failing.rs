@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::bad_disk::{BadDisk, Call, Failure, Fault};
+use super::every_file::names_remedy;
 use super::place::{self, VICTIM};
-use super::sweep::names_remedy;
 use crate::faults::kill_loop;
 use crate::faults::load::Load;
 use crate::peers::ensemble::START_LIMIT;
@@ -94,7 +94,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     ensemble.wait_serving()?;
     place::reconfigure(&mut ensemble)?;
     let load = Load::start(&ensemble.addresses(), WRITERS)?;
-    let mut story = Story {
+    let mut scenario = Scenario {
         ensemble,
         disk,
         load,
@@ -107,16 +107,16 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
             failure,
             spared: 0,
         };
-        story
+        scenario
             .fail(fault, occasion)
-            .with_context(|| format!("{failure:?} at {call:?} of {name}: {}", story.said()))?;
+            .with_context(|| format!("{failure:?} at {call:?} of {name}: {}", scenario.said()))?;
         done += 1;
     }
     progress.say(format!("{done} kinds of failing calls"));
     // A server's end must not be held up by its disk.
-    let acknowledged = story.load.stop()?;
-    kill_loop::check(&mut story.ensemble, &acknowledged)?;
-    for server in &mut story.ensemble.servers {
+    let acknowledged = scenario.load.stop()?;
+    kill_loop::check(&mut scenario.ensemble, &acknowledged)?;
+    for server in &mut scenario.ensemble.servers {
         server.kill()?;
     }
     Ok(done)
@@ -139,13 +139,13 @@ fn all(short: bool) -> Vec<(&'static str, Occasion, Call, Failure)> {
     all
 }
 
-struct Story {
+struct Scenario {
     ensemble: Ensemble,
     disk: BadDisk,
     load: Load,
 }
 
-impl Story {
+impl Scenario {
     fn fail(&mut self, fault: Fault, occasion: Occasion) -> Result<()> {
         let log = self.ensemble.server(VICTIM)?.log_path();
         if matches!(occasion, Occasion::Start | Occasion::FirstStart) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::device::Device;
-use super::sweep::names_remedy;
+use super::every_file::names_remedy;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Server, Settings};

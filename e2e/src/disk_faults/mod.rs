@@ -4,10 +4,10 @@
 mod bad_disk;
 mod damage;
 mod device;
+mod every_file;
 mod failing;
 mod forgotten;
 mod place;
-mod sweep;
 mod votes;
 
 use anyhow::{Context, Result};
@@ -42,7 +42,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         arguments.samples
     ));
     let mut place = Place::prepare()?;
-    let swept = sweep::run(progress, &mut place, arguments.samples, seed);
+    let swept = every_file::run(progress, &mut place, arguments.samples, seed);
     let outcomes = match swept {
         Ok(outcomes) => outcomes,
         Err(error) => {

@@ -45,7 +45,7 @@ pub struct Block {
 pub enum Treatment {
     /// It is run.
     Run {
-        /// Where.
+        /// Host and port.
         place: Place,
         /// What it prints before it is stopped.
         until: Option<String>,

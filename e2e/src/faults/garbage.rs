@@ -306,7 +306,7 @@ fn quorum_packets() -> Vec<Packet> {
         accepted_epoch: Epoch(0),
         sid: STRANGER,
         config_version: 0,
-        hands_over: false,
+        supports_transfer: false,
         heartbeats: false,
     };
     vec![

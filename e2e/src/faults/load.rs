@@ -58,7 +58,7 @@ impl Load {
     /// # Errors
     /// When the nodes that they need cannot be made.
     pub fn start(addresses: &[SocketAddr], writers: usize) -> Result<Self> {
-        Self::start_paced(addresses, writers, Duration::ZERO)
+        Self::start_with_pause(addresses, writers, Duration::ZERO)
     }
 
     /// The same with a pause of each writer after each write, for tests in which the servers need the
@@ -66,7 +66,11 @@ impl Load {
     ///
     /// # Errors
     /// As [`Load::start`].
-    pub fn start_paced(addresses: &[SocketAddr], writers: usize, pause: Duration) -> Result<Self> {
+    pub fn start_with_pause(
+        addresses: &[SocketAddr],
+        writers: usize,
+        pause: Duration,
+    ) -> Result<Self> {
         let first = addresses.first().context("no servers")?;
         let mut client = Client::connect(*first, LIMIT)?;
         client.create(ROOT, b"", PERSISTENT)?;

@@ -19,7 +19,7 @@ const SOURCES: [(&str, &str); 3] = [
 
 /// What the checker says about one history.
 #[derive(Debug, Deserialize)]
-pub(super) struct Verdict {
+pub(super) struct CheckResult {
     pub(super) operations: usize,
     /// Those whose outcome is unknown.
     pub(super) open: usize,
@@ -60,7 +60,7 @@ impl Checker {
     ///
     /// # Errors
     /// When it is not linearizable, or the search does not end; a picture is then beside it.
-    pub(super) fn check(&self, history: &Path) -> Result<Verdict> {
+    pub(super) fn check(&self, history: &Path) -> Result<CheckResult> {
         let picture = history.with_extension("html");
         let output = Command::new(&self.0)
             .arg("-picture")
@@ -70,7 +70,7 @@ impl Checker {
             .output()
             .context("cannot start the checker")?;
         let text = String::from_utf8_lossy(&output.stdout);
-        let verdict: Verdict = serde_json::from_str(text.trim()).with_context(|| {
+        let verdict: CheckResult = serde_json::from_str(text.trim()).with_context(|| {
             let errors = String::from_utf8_lossy(&output.stderr);
             format!("the checker said {text:?} and {errors:?}")
         })?;

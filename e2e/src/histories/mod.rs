@@ -52,7 +52,7 @@ const ANSWERS_LIMIT: Duration = Duration::from_secs(30);
 /// Session time-out of the clients, and their patience: some give up what is held for them.
 const CLIENT_LIMITS: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(8)];
 
-/// What switches on that connections outlive the leader, and that it passes on the lead.
+/// What switches on that connections outlive the leader, and that it transfers the leadership.
 const HOLD: [&str; 2] = ["quorate.hold.timeMaxMs=5000", "quorate.handOver=true"];
 
 /// What to run.
@@ -163,7 +163,7 @@ impl Trial<'_> {
         let kinds = self.mix.kinds();
         let network = Network::create(u8::try_from(kinds.len())?)?;
         let mut links = Links::new(&network)?;
-        // Whoever asks to pass on the lead comes from loopback.
+        // Whoever asks to transfer the leadership comes from loopback.
         let mut extra = vec![
             "snapCount=2000",
             "initLimit=20",
@@ -224,11 +224,11 @@ impl Trial<'_> {
             links,
             random: &mut self.random,
             counts: &mut summary.faults,
-            story: Vec::new(),
+            scenario: Vec::new(),
             began: shared.began,
         };
         let harmed = nemesis.run(until);
-        let story = nemesis.story.join("\n");
+        let scenario = nemesis.scenario.join("\n");
         let answered = harmed.and_then(|()| wait_for_answers(&shared));
         shared.stop.store(true, Ordering::SeqCst);
         let mut operations = Vec::new();
@@ -238,7 +238,7 @@ impl Trial<'_> {
         }
         answered?;
         operations.extend(self.read_everywhere(&shared)?);
-        self.check(round, operations, &story, summary)?;
+        self.check(round, operations, &scenario, summary)?;
         kill_loop::equal_digests(ensemble)
     }
 
@@ -257,7 +257,7 @@ impl Trial<'_> {
         &mut self,
         round: usize,
         operations: Vec<Operation>,
-        story: &str,
+        scenario: &str,
         summary: &mut Summary,
     ) -> Result<()> {
         let name = format!("{}-{}-{round}", self.mix, self.hold).replace('/', "+");
@@ -265,7 +265,7 @@ impl Trial<'_> {
         let (operations, deposed) = record::without_deposed(operations);
         summary.deposed += deposed;
         record::write(&path, &operations)?;
-        fs::write(path.with_extension("story"), story)?;
+        fs::write(path.with_extension("story"), scenario)?;
         let verdict = self.checker.check(&path)?;
         ensure!(
             verdict.operations > verdict.keys,

@@ -1,5 +1,5 @@
 //! What is done to the servers while clients work: kills, pauses, partitions, slow and one-way links,
-//! restarts in order, and the lead passed on.
+//! restarts in order, and leadership transfers.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -34,7 +34,7 @@ pub(super) struct Nemesis<'a> {
     pub(super) random: &'a mut Random,
     pub(super) counts: &'a mut Counts,
     /// What was done when, for whoever looks at a history.
-    pub(super) story: Vec<String>,
+    pub(super) scenario: Vec<String>,
     pub(super) began: Instant,
 }
 
@@ -64,7 +64,7 @@ impl Nemesis<'_> {
 
     fn say(&mut self, what: String) {
         let at = self.began.elapsed().as_nanos();
-        self.story.push(format!("{at} {what}"));
+        self.scenario.push(format!("{at} {what}"));
     }
 
     fn count(&mut self, what: &'static str) {
@@ -189,7 +189,7 @@ impl Nemesis<'_> {
         self.network.heal()
     }
 
-    /// Asks the leader to pass on the lead; it may refuse.
+    /// Asks the leader to transfer the leadership; it may refuse.
     fn pass_on(&mut self) -> Result<()> {
         let Some(leader) = self.leader() else {
             return Ok(());

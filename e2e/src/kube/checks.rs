@@ -2,8 +2,8 @@
 //! the last line counts them.
 
 mod alerts;
+mod api_errors;
 mod backups;
-mod bad_days;
 mod broken;
 mod broken_pods;
 mod chart;
@@ -20,13 +20,14 @@ mod issuers;
 mod leaderless;
 mod listeners;
 mod losses;
-mod loyal;
 mod migration;
 mod network;
 mod observers;
 mod operators;
 mod parallel;
+mod pinned_clients;
 mod plugin;
+mod random_scaling;
 mod recovered;
 mod refusals;
 mod refused_objects;
@@ -42,7 +43,6 @@ mod subtree;
 mod tls;
 mod traces;
 mod volumes;
-mod walks;
 mod wishes;
 
 use std::collections::VecDeque;
@@ -59,7 +59,7 @@ use serde_json::{Value, json};
 use self::parallel::Claims;
 pub use self::parallel::run_on_clusters;
 use super::zke::Zke;
-use super::{CLIENT_PORT, Kubectl, demo, prepare, reach};
+use super::{CLIENT_PORT, Kubectl, connect, demo, prepare};
 use crate::cluster::{self, Layout};
 use crate::peers::{apache, programs};
 use crate::progress::Progress;
@@ -101,7 +101,7 @@ const CHECKS: &[Check] = &[
     ),
     (
         "objects that the API server refuses are told of",
-        refused_objects::refused_objects_are_told_of,
+        refused_objects::refused_objects_are_reported,
     ),
     ("the leader's pod dies", faults::leader_pod_dies),
     ("all pods die", faults::all_pods_die),
@@ -273,11 +273,11 @@ const LONG_CHECKS: &[Check] = &[
     ),
     (
         "the API server is restarted",
-        bad_days::api_server_is_restarted,
+        api_errors::api_server_is_restarted,
     ),
     (
         "the API server returns errors",
-        bad_days::api_server_has_bad_days,
+        api_errors::api_server_returns_errors,
     ),
     (
         "migration there and back, with static members",
@@ -296,7 +296,7 @@ const LONG_CHECKS: &[Check] = &[
     ("many rolling restarts of five voters", rolls::five_voters),
     (
         "random changes of the number of voters",
-        walks::number_of_voters_walks,
+        random_scaling::number_of_voters_changes,
     ),
     (
         "commands in the pages that take long",
@@ -356,7 +356,7 @@ fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Resu
             claims.to_str().context("--claims is not UTF-8")?,
         ]);
     }
-    match reach::enter(&installed.layout, &words)? {
+    match connect::enter(&installed.layout, &words)? {
         Some(code) => Ok(code),
         None => run_checks(progress, &installed.layout, choice),
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use super::zke::Zke;
 use super::{
-    CLIENT_PORT, Installed, Kubectl, OPERATOR_NAMESPACE, install, prepare, reach, repository_file,
+    CLIENT_PORT, Installed, Kubectl, OPERATOR_NAMESPACE, connect, install, prepare, repository_file,
 };
 use crate::cluster::{self, Layout};
 use crate::peers::client::flags;
@@ -43,7 +43,7 @@ pub fn up(progress: &Progress, layout: Layout) -> Result<ExitCode> {
         "{}",
         kubectl.run(&["get", "zke", "--namespace", NAMESPACE])?
     );
-    let code = match reach::enter(&layout, &["demo", "show", "--name", layout.name()])? {
+    let code = match connect::enter(&layout, &["demo", "show", "--name", layout.name()])? {
         Some(code) => code,
         None => show(&layout)?,
     };
@@ -59,8 +59,8 @@ pub fn up(progress: &Progress, layout: Layout) -> Result<ExitCode> {
 pub fn show(layout: &Layout) -> Result<ExitCode> {
     let kubectl = Kubectl::new(kubeconfig(layout))?;
     let service = format!("{ENSEMBLE}-client");
-    let address = reach::service(&kubectl, NAMESPACE, &service, CLIENT_PORT)?;
-    let mut client = reach::client(address)?;
+    let address = connect::service(&kubectl, NAMESPACE, &service, CLIENT_PORT)?;
+    let mut client = connect::client(address)?;
     let path = client.create("/hello-", b"world", flags::EPHEMERAL_SEQUENTIAL)?;
     println!("wrote {path} = \"world\" through Service {service} ({address})");
     let (data, stat) = client.get(&path, false)?;

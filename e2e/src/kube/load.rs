@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::reach;
+use super::connect;
 use crate::peers::client::flags;
 use crate::peers::{Client, Failure, wait_for};
 
@@ -49,7 +49,7 @@ impl Load {
         writers: usize,
         data_len: usize,
     ) -> Result<Self> {
-        let mut client = reach::client(address)?;
+        let mut client = connect::client(address)?;
         client.create(base, b"", flags::PERSISTENT)?;
         client.close()?;
         let stop = Arc::new(AtomicBool::new(false));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 
-use super::reach;
+use super::connect;
 use crate::peers::client::{NO_NODE, flags};
 use crate::peers::{Client, Failure};
 
@@ -36,7 +36,7 @@ pub(super) struct Lock {
 
 impl Lock {
     pub(super) fn start(service: SocketAddr) -> Result<Self> {
-        let mut client = reach::client(service)?;
+        let mut client = connect::client(service)?;
         client.create(PATH, b"", flags::PERSISTENT)?;
         client.close()?;
         let shared = Arc::new(Shared::default());

@@ -7,6 +7,7 @@
 mod authority;
 /// The end-to-end checks.
 pub mod checks;
+mod connect;
 /// What `demo` does.
 pub mod demo;
 mod images;
@@ -18,7 +19,6 @@ mod locks;
 mod object_store;
 mod old_ensemble;
 mod prometheus;
-mod reach;
 mod s3;
 mod small_disk;
 mod zke;

@@ -36,10 +36,10 @@ impl RefusingStore {
         let listener = listener.with_context(|| format!("an object store on {here}"))?;
         let address = listener.local_addr()?;
         let ends = Arc::new(AtomicBool::new(false));
-        let told = ends.clone();
+        let reported = ends.clone();
         let thread = thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                if told.load(Ordering::Relaxed) {
+                if reported.load(Ordering::Relaxed) {
                     return;
                 }
                 // A client that goes in the middle is no concern of the others.
@@ -103,8 +103,10 @@ mod tests {
         let store = RefusingStore::start([127, 0, 0, 1].into()).unwrap();
         let address = store.address;
         let ask = || answer(address, "GET /a HTTP/1.0\r\n\r\n", ASK_LIMIT, 4096);
-        let told = ask().unwrap();
-        assert!(told.starts_with("HTTP/1.1 403 ") && told.contains("SignatureDoesNotMatch"));
+        let reported = ask().unwrap();
+        assert!(
+            reported.starts_with("HTTP/1.1 403 ") && reported.contains("SignatureDoesNotMatch")
+        );
         drop(store);
         assert!(ask().is_err());
     }

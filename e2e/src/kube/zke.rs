@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::{CLIENT_PORT, Kubectl, reach};
+use super::{CLIENT_PORT, Kubectl, connect};
 use crate::progress::{Look, Progress};
 
 /// An ensemble on a cluster.
@@ -42,7 +42,7 @@ impl Zke<'_> {
     /// The address of its client Service.
     pub(super) fn client_address(&self) -> Result<SocketAddr> {
         let service = format!("{}-client", self.name);
-        reach::service(self.kubectl, self.namespace, &service, CLIENT_PORT)
+        connect::service(self.kubectl, self.namespace, &service, CLIENT_PORT)
     }
 
     /// The voters' pods, by name.
@@ -61,7 +61,7 @@ impl Zke<'_> {
     }
 
     /// The uid of each pod, and how often its container was started again.
-    pub(super) fn lives(&self) -> Result<BTreeMap<String, (String, u64)>> {
+    pub(super) fn instances(&self) -> Result<BTreeMap<String, (String, u64)>> {
         let life = |pod: &Value| -> Result<(String, (String, u64))> {
             let restarts = pod.pointer("/status/containerStatuses/0/restartCount");
             let restarts = restarts.and_then(Value::as_u64);

@@ -45,7 +45,7 @@ const HALVES: usize = 100;
 const DOWNLOADS: usize = 50;
 
 /// Clients that do not read.
-const DEAF: usize = 16;
+const NOT_READING: usize = 16;
 
 /// Requests that are sent in one piece by those who are held.
 const PIPELINED: usize = 50;
@@ -161,12 +161,12 @@ impl Pressure {
     /// Lets go of everything; tells how often each kind got something.
     pub(super) fn stop(self) -> Result<String> {
         self.stop.store(true, Ordering::Relaxed);
-        let mut told = String::new();
+        let mut reported = String::new();
         for (part, thread) in self.threads {
             let count = thread.join().map_err(|_| anyhow!("{part:?} panicked"))?;
-            write!(told, "{part:?} {count}, ")?;
+            write!(reported, "{part:?} {count}, ")?;
         }
-        Ok(told)
+        Ok(reported)
     }
 }
 
@@ -253,7 +253,7 @@ fn unread(target: &Target, stop: &AtomicBool) -> u64 {
     asked.extend(framed(&Request::Ping.encode_with_header(Xid(-2))));
     let mut all = Vec::new();
     rounds(stop, || {
-        let new = refill(&mut all, DEAF, || session(target.client));
+        let new = refill(&mut all, NOT_READING, || session(target.client));
         all.retain_mut(|stream| stream.write_all(&asked).is_ok());
         new
     })

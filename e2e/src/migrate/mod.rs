@@ -102,7 +102,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         ensemble.server(id)?.wait_serving(START_LIMIT)?;
     }
     let programs = Program::start_all(&ensemble.connect_string())?;
-    let load = Load::start_paced(&ensemble.addresses(), WRITERS, PAUSE)?;
+    let load = Load::start_with_pause(&ensemble.addresses(), WRITERS, PAUSE)?;
     let mut migration = Migration {
         progress,
         settings,

@@ -4,7 +4,7 @@
 
 pub mod mix;
 pub mod network;
-mod story;
+mod scenario;
 
 use std::time::{Duration, Instant};
 
@@ -64,7 +64,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         if began.elapsed() > Duration::from_secs(arguments.minutes * 60) {
             break;
         }
-        let summary = story::run(progress, mix, arguments.short, arguments.seed)
+        let summary = scenario::run(progress, mix, arguments.short, arguments.seed)
             .with_context(|| format!("mix {mix}, seed {}", arguments.seed))?;
         done += 1;
         println!(

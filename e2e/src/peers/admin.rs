@@ -46,7 +46,7 @@ pub struct Config {
     pub voters: Vec<i64>,
 }
 
-/// Tells the server to pass on the lead, to `target` or to whom it likes, and returns its answer.
+/// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
 ///
 /// # Errors
 /// When the server does not listen.
@@ -58,8 +58,8 @@ pub fn transfer(address: SocketAddr, target: Option<u8>) -> Result<String> {
     plain_http::answer(address, &head, LIMIT, ANSWER_LEN_MAX)
 }
 
-/// Tells `leader` to pass on the lead to `successor` until that one leads and serves. Who has just followed a
-/// new leader is not level yet and refuses, and a busy leader may not hear in time that it was done.
+/// Tells `leader` to transfer the leadership to `successor` until that one leads and serves. Who has just followed a
+/// new leader is not in sync yet and refuses, and a busy leader may not hear in time that it was done.
 ///
 /// # Errors
 /// When it does not within `limit`.

@@ -92,7 +92,7 @@ pub(super) fn run(
     first.configure(&settings, std::slice::from_ref(&line))?;
     first.start()?;
     first.wait_serving(START_LIMIT)?;
-    let load = Load::start_paced(&ensemble.addresses(), WRITERS, PAUSE)?;
+    let load = Load::start_with_pause(&ensemble.addresses(), WRITERS, PAUSE)?;
     let mut matrix = Matrix {
         progress,
         settings,

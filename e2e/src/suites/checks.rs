@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use super::verdict::{Verdict, Verdicts};
+use super::result::{TestResult, TestResults};
 use crate::peers::Kind;
 use crate::progress::Progress;
 
@@ -26,15 +26,15 @@ pub fn run<P: Program>(
     kind: Kind,
     mut program: P,
     checks: &[Check<P>],
-) -> Verdicts {
-    let mut verdicts = Verdicts::new();
+) -> TestResults {
+    let mut results = TestResults::new();
     for (name, check) in checks {
         progress.say(format!("{} on {}: {name}", P::NAME, kind.name()));
         if let Err(error) = check(&mut program) {
             let error = format!("{error:#}");
             progress.say(&error);
             let first = error.lines().next().unwrap_or_default();
-            verdicts.insert((*name).into(), Verdict::Failed(first.into()));
+            results.insert((*name).into(), TestResult::Failed(first.into()));
             let [own, servers] = program.keep();
             progress.say(format!(
                 "logs are kept in {} and {}",
@@ -43,9 +43,9 @@ pub fn run<P: Program>(
             ));
             break;
         }
-        verdicts.insert((*name).into(), Verdict::Passed);
+        results.insert((*name).into(), TestResult::Passed);
     }
-    verdicts
+    results
 }
 
 #[cfg(test)]
@@ -83,11 +83,11 @@ mod tests {
         ];
         let mut count = 0;
         let progress = Progress::default();
-        let verdicts = run(&progress, Kind::Quorate, Counter(&mut count), &checks);
-        let expected = Verdicts::from([
-            ("1 counts".into(), Verdict::Passed),
-            ("2 fails".into(), Verdict::Failed("why".into())),
+        let results = run(&progress, Kind::Quorate, Counter(&mut count), &checks);
+        let expected = TestResults::from([
+            ("1 counts".into(), TestResult::Passed),
+            ("2 fails".into(), TestResult::Failed("why".into())),
         ]);
-        assert_eq!((count, verdicts), (1, expected));
+        assert_eq!((count, results), (1, expected));
     }
 }

@@ -15,7 +15,7 @@ use anyhow::{Context, Result, anyhow};
 
 use super::junit;
 use super::place::{Place, jars, report, sources};
-use super::verdict::Verdicts;
+use super::result::TestResults;
 use crate::peers::apache;
 use crate::progress::Progress;
 use crate::shell;
@@ -55,7 +55,7 @@ struct Part {
 ///
 /// # Errors
 /// When Java or the packages are not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<Verdicts> {
+pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
     let jars = jars(progress, "curator")?;
     let class_path = compile(&jars, place)?;
     let selected = match only {
@@ -85,9 +85,9 @@ pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Resul
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_late(progress: &Progress, place: &Place, tests: &[(&str, &str)]) -> Result<Verdicts> {
+pub fn run_late(progress: &Progress, place: &Place, tests: &[(&str, &str)]) -> Result<TestResults> {
     let class_path = compile(&jars(progress, "curator")?, place)?;
-    let mut all = Verdicts::new();
+    let mut all = TestResults::new();
     for at_once in tests.chunks(PARTS) {
         let parts = at_once.iter().map(|(test, late)| Part {
             selected: method(test).into(),
@@ -109,7 +109,7 @@ fn run_parts(
     place: &Place,
     class_path: &OsStr,
     parts: &[Part],
-) -> Result<Verdicts> {
+) -> Result<TestResults> {
     thread::scope(|scope| {
         let running: Vec<_> = parts
             .iter()
@@ -118,10 +118,10 @@ fn run_parts(
                 scope.spawn(move || run_part(progress, place, class_path, n + 1, part))
             })
             .collect();
-        let mut all = Verdicts::new();
+        let mut all = TestResults::new();
         for part in running {
-            let verdicts = part.join().map_err(|_| anyhow!("a part panicked"))??;
-            all.extend(verdicts);
+            let results = part.join().map_err(|_| anyhow!("a part panicked"))??;
+            all.extend(results);
         }
         Ok(all)
     })
@@ -139,7 +139,7 @@ fn run_part(
     class_path: &OsStr,
     number: usize,
     part: &Part,
-) -> Result<Verdicts> {
+) -> Result<TestResults> {
     let home = place.path().join(format!("servers-{number}"));
     fs::create_dir_all(&home)?;
     let reports = place.path().join(format!("reports-{number}"));
@@ -175,7 +175,7 @@ fn run_part(
     let log = format!("curator-{number}.log");
     let log = place.run(progress, &what, &mut command, &log, LIMIT)?;
     let xml = reports.join("TEST-junit-jupiter.xml");
-    Ok(junit::verdicts(&report(&xml, &log)?, BETWEEN))
+    Ok(junit::results(&report(&xml, &log)?, BETWEEN))
 }
 
 /// Compiles what is ours, and returns the class path of all.

@@ -9,7 +9,7 @@
 use anyhow::Result;
 
 use super::place::Place;
-use super::verdict::{Verdict, Verdicts};
+use super::result::{TestResult, TestResults};
 use super::{Suite, curator};
 use crate::peers::Kind;
 use crate::progress::Progress;
@@ -110,9 +110,9 @@ fn one_apart(read: &[&str], written: &[&str]) -> bool {
 }
 
 /// Whether a test failed in the way that its entry tells.
-fn is_by_chance(name: &str, verdict: &Verdict) -> bool {
+fn is_by_chance(name: &str, result: &TestResult) -> bool {
     let entry = FLAKY.iter().find(|flaky| flaky.test == name);
-    matches!((entry, verdict), (Some(flaky), Verdict::Failed(why)) if (flaky.is_expected)(why))
+    matches!((entry, result), (Some(flaky), TestResult::Failed(why)) if (flaky.is_expected)(why))
 }
 
 /// Runs the tests that failed by chance until they pass, or for as often as that can be chance.
@@ -120,13 +120,13 @@ fn is_by_chance(name: &str, verdict: &Verdict) -> bool {
 /// # Errors
 /// As `run`.
 pub fn settle(
-    verdicts: &mut Verdicts,
-    mut run: impl FnMut(&[String]) -> Result<Verdicts>,
+    results: &mut TestResults,
+    mut run: impl FnMut(&[String]) -> Result<TestResults>,
 ) -> Result<()> {
     for _ in 1..TRIES {
-        let by_chance = verdicts
+        let by_chance = results
             .iter()
-            .filter(|(name, verdict)| is_by_chance(name, verdict));
+            .filter(|(name, result)| is_by_chance(name, result));
         let open: Vec<String> = by_chance.map(|(name, _)| name.clone()).collect();
         if open.is_empty() {
             break;
@@ -134,7 +134,7 @@ pub fn settle(
         let mut again = run(&open)?;
         // Others may have run along with them.
         again.retain(|name, _| open.contains(name));
-        verdicts.extend(again);
+        results.extend(again);
     }
     Ok(())
 }
@@ -152,12 +152,12 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
     ));
     let place = Place::new(kind)?;
     let mut open: Vec<&Flaky> = FLAKY.iter().collect();
-    let mut verdicts = Verdicts::new();
+    let mut results = TestResults::new();
     for _ in 0..LATE_TRIES {
         let tests: Vec<_> = open.iter().map(|flaky| (flaky.test, flaky.late)).collect();
-        verdicts = curator::run_late(progress, &place, &tests)?;
+        results = curator::run_late(progress, &place, &tests)?;
         let fails = |flaky: &&Flaky| {
-            verdicts
+            results
                 .get(flaky.test)
                 .is_some_and(|v| is_by_chance(flaky.test, v))
         };
@@ -166,15 +166,15 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
             break;
         }
     }
-    let told = open.into_iter().map(|flaky| {
-        let how = match verdicts.get(flaky.test) {
-            Some(Verdict::Failed(why)) => format!("failed in another way: {why}"),
-            Some(verdict) => verdict.word().to_owned(),
+    let reported = open.into_iter().map(|flaky| {
+        let how = match results.get(flaky.test) {
+            Some(TestResult::Failed(why)) => format!("failed in another way: {why}"),
+            Some(result) => result.word().to_owned(),
             None => "did not run".to_owned(),
         };
         format!("{} on {}: {how}", flaky.test, kind.name())
     });
-    Ok(told.collect())
+    Ok(reported.collect())
 }
 
 #[cfg(test)]
@@ -185,8 +185,8 @@ mod tests {
     const COUNTS: &str =
         "org.apache.curator.framework.recipes.shared.TestSharedCount#testMultiClients()";
 
-    fn failed(why: &str) -> Verdict {
-        Verdict::Failed(why.to_owned())
+    fn failed(why: &str) -> TestResult {
+        TestResult::Failed(why.to_owned())
     }
 
     #[test]
@@ -195,7 +195,7 @@ mod tests {
         for flaky in &FLAKY {
             assert_eq!(
                 record.get(flaky.test),
-                Some(&Verdict::Passed),
+                Some(&TestResult::Passed),
                 "{}",
                 flaky.test
             );
@@ -234,42 +234,42 @@ mod tests {
     #[test]
     fn only_what_fails_by_chance_runs_again() {
         let chance = failed("expected: <[10, 1]> but was: <[1]>");
-        let mut verdicts = Verdicts::from([
+        let mut results = TestResults::from([
             (COUNTS.to_owned(), chance.clone()),
             ("a.Test#other()".to_owned(), failed("no")),
         ]);
         let mut runs = 0;
-        settle(&mut verdicts, |names| {
+        settle(&mut results, |names| {
             assert_eq!(names, [COUNTS]);
             runs += 1;
-            let verdict = if runs < 3 {
+            let result = if runs < 3 {
                 chance.clone()
             } else {
-                Verdict::Passed
+                TestResult::Passed
             };
-            Ok(Verdicts::from([
-                (COUNTS.to_owned(), verdict),
-                ("a.Test#other()".to_owned(), Verdict::Passed),
+            Ok(TestResults::from([
+                (COUNTS.to_owned(), result),
+                ("a.Test#other()".to_owned(), TestResult::Passed),
             ]))
         })
         .unwrap();
         assert_eq!(runs, 3);
-        assert_eq!(verdicts[COUNTS], Verdict::Passed);
-        assert_eq!(verdicts["a.Test#other()"], failed("no"));
+        assert_eq!(results[COUNTS], TestResult::Passed);
+        assert_eq!(results["a.Test#other()"], failed("no"));
     }
 
     #[test]
     fn what_never_passes_or_fails_otherwise_has_failed() {
         let chance = failed("expected: <[10, 1]> but was: <[1]>");
         for (then, most) in [(chance.clone(), TRIES - 1), (failed("lost"), 1)] {
-            let mut verdicts = Verdicts::from([(COUNTS.to_owned(), chance.clone())]);
+            let mut results = TestResults::from([(COUNTS.to_owned(), chance.clone())]);
             let mut runs = 0;
-            settle(&mut verdicts, |_| {
+            settle(&mut results, |_| {
                 runs += 1;
-                Ok(Verdicts::from([(COUNTS.to_owned(), then.clone())]))
+                Ok(TestResults::from([(COUNTS.to_owned(), then.clone())]))
             })
             .unwrap();
-            assert_eq!((runs, &verdicts[COUNTS]), (most, &then));
+            assert_eq!((runs, &results[COUNTS]), (most, &then));
         }
     }
 }

@@ -17,7 +17,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::place::{Place, sources};
-use super::verdict::{Verdict, Verdicts};
+use super::result::{TestResult, TestResults};
 use crate::peers::apache;
 use crate::progress::Progress;
 use crate::shell;
@@ -44,7 +44,7 @@ const DATES: [(&str, &str); 2] = [
 ///
 /// # Errors
 /// When there is no Go, the module is not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<Verdicts> {
+pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
     let go = go_compiler::ensure(progress)?;
     let copy = copy_of_module(&go, place.path())?;
     let mut command = Command::new(&go);
@@ -74,13 +74,13 @@ pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Resul
         "go.json",
         LIMIT,
     )?;
-    let verdicts = verdicts(&fs::read_to_string(&log)?);
+    let results = results(&fs::read_to_string(&log)?);
     ensure!(
-        !verdicts.is_empty(),
+        !results.is_empty(),
         "no test ran: {}",
         shell::log_tail(&log)
     );
-    Ok(verdicts)
+    Ok(results)
 }
 
 fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
@@ -116,8 +116,8 @@ fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
 }
 
 /// Reads the lines of `go test -json`. The tests' own output may stand between them.
-fn verdicts(text: &str) -> Verdicts {
-    let mut found = Verdicts::new();
+fn results(text: &str) -> TestResults {
+    let mut found = TestResults::new();
     let mut said = std::collections::BTreeMap::<String, String>::new();
     for line in text.lines() {
         let Ok(event) = serde_json::from_str::<Value>(line) else {
@@ -127,7 +127,7 @@ fn verdicts(text: &str) -> Verdicts {
         let (Some(test), Some(action)) = (field("Test"), field("Action")) else {
             continue;
         };
-        let verdict = match action {
+        let result = match action {
             "output" => {
                 let line = field("Output").unwrap_or_default().trim();
                 if line.contains("_test.go:") && !line.contains("[ZKERR]") {
@@ -135,12 +135,12 @@ fn verdicts(text: &str) -> Verdicts {
                 }
                 continue;
             }
-            "pass" => Verdict::Passed,
-            "fail" => Verdict::Failed(said.get(test).cloned().unwrap_or_default()),
-            "skip" => Verdict::Skipped(said.get(test).cloned().unwrap_or_default()),
+            "pass" => TestResult::Passed,
+            "fail" => TestResult::Failed(said.get(test).cloned().unwrap_or_default()),
+            "skip" => TestResult::Skipped(said.get(test).cloned().unwrap_or_default()),
             _ => continue,
         };
-        found.insert(test.to_owned(), verdict);
+        found.insert(test.to_owned(), result);
     }
     found
 }
@@ -160,12 +160,12 @@ noise
 {"Action":"pass","Package":"zk","Test":"TestB/sub","Elapsed":1}
 {"Action":"fail","Package":"zk","Elapsed":1}
 "#;
-        let found = verdicts(text);
+        let found = results(text);
         assert_eq!(found.len(), 2);
         assert_eq!(
             found["TestA"],
-            Verdict::Failed("a_test.go:3: it broke".into())
+            TestResult::Failed("a_test.go:3: it broke".into())
         );
-        assert_eq!(found["TestB/sub"], Verdict::Passed);
+        assert_eq!(found["TestB/sub"], TestResult::Passed);
     }
 }

@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::place::{jars, sources};
+use super::result::TestResults;
 use super::servers::{Servers, ensure_complete, wait_ready};
-use super::verdict::Verdicts;
 use crate::peers::{Kind, Process, ports};
 use crate::progress::Progress;
 use crate::{plain_http, shell};
@@ -94,7 +94,7 @@ struct Ports {
 ///
 /// # Errors
 /// When Java, Maven or the packages are not to be had, or the servers do not start.
-pub fn run(progress: &Progress, kind: Kind) -> Result<Verdicts> {
+pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
     let jars = jars(progress, "hbase")?;
     let hbase = HBase {
         running: None,

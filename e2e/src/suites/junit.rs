@@ -1,14 +1,14 @@
 //! Reads the XML that pytest and JUnit's console launcher write: test cases, and in each perhaps a
 //! failure, an error or a skip. Only as much of XML as these two use.
 
-use super::verdict::{Verdict, Verdicts};
+use super::result::{TestResult, TestResults};
 
-/// Returns the verdict of each test case, by `class name` + `separator` + `name`. Of several cases
+/// Returns the result of each test case, by `class name` + `separator` + `name`. Of several cases
 /// with one name, as parametrized tests have, one that failed decides.
 #[must_use]
-pub fn verdicts(xml: &str, separator: &str) -> Verdicts {
-    let mut found = Verdicts::new();
-    let mut case: Option<(String, Verdict)> = None;
+pub fn results(xml: &str, separator: &str) -> TestResults {
+    let mut found = TestResults::new();
+    let mut case: Option<(String, TestResult)> = None;
     for tag in Tags(xml) {
         let name = tag
             .split(|c: char| c.is_whitespace() || c == '/')
@@ -20,24 +20,24 @@ pub fn verdicts(xml: &str, separator: &str) -> Verdicts {
                 let test = attribute(tag, "name").unwrap_or_default();
                 let full = format!("{class}{separator}{test}");
                 if tag.ends_with('/') {
-                    add(&mut found, full, Verdict::Passed);
+                    add(&mut found, full, TestResult::Passed);
                 } else {
-                    case = Some((full, Verdict::Passed));
+                    case = Some((full, TestResult::Passed));
                 }
             }
             "failure" | "error" => {
-                if let Some((_, verdict)) = &mut case {
-                    *verdict = Verdict::Failed(reason(tag));
+                if let Some((_, result)) = &mut case {
+                    *result = TestResult::Failed(reason(tag));
                 }
             }
             "skipped" => {
-                if let Some((_, verdict)) = &mut case {
-                    *verdict = Verdict::Skipped(reason(tag));
+                if let Some((_, result)) = &mut case {
+                    *result = TestResult::Skipped(reason(tag));
                 }
             }
             _ if tag.starts_with("/testcase") => {
-                if let Some((name, verdict)) = case.take() {
-                    add(&mut found, name, verdict);
+                if let Some((name, result)) = case.take() {
+                    add(&mut found, name, result);
                 }
             }
             _ => {}
@@ -46,11 +46,11 @@ pub fn verdicts(xml: &str, separator: &str) -> Verdicts {
     found
 }
 
-fn add(found: &mut Verdicts, name: String, verdict: Verdict) {
+fn add(found: &mut TestResults, name: String, result: TestResult) {
     match found.get(&name) {
-        Some(Verdict::Failed(_)) => {}
+        Some(TestResult::Failed(_)) => {}
         _ => {
-            found.insert(name, verdict);
+            found.insert(name, result);
         }
     }
 }
@@ -113,15 +113,15 @@ mod tests {
             <testcase classname="a.B" name="three"><skipped type="pytest.skip" message="no"/></testcase>
             <testcase classname="a.B" name="four"><system-out><![CDATA[ > ]]></system-out></testcase>
             </testsuite>"#;
-        let found = verdicts(xml, "::");
+        let found = results(xml, "::");
         let words: Vec<_> = found.iter().map(|(n, v)| (n.as_str(), v.clone())).collect();
         assert_eq!(
             words,
             [
-                ("a.B::four", Verdict::Passed),
-                ("a.B::one", Verdict::Passed),
-                ("a.B::three", Verdict::Skipped("no".into())),
-                ("a.B::two", Verdict::Failed("1 > 2".into())),
+                ("a.B::four", TestResult::Passed),
+                ("a.B::one", TestResult::Passed),
+                ("a.B::three", TestResult::Skipped("no".into())),
+                ("a.B::two", TestResult::Failed("1 > 2".into())),
             ]
         );
     }

@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::place::{jars, sources};
+use super::result::TestResults;
 use super::servers::{Servers, wait_ready};
-use super::verdict::Verdicts;
 use crate::peers::{Kind, Process, ports};
 use crate::progress::Progress;
 use crate::shell;
@@ -57,7 +57,7 @@ struct Kafka {
 ///
 /// # Errors
 /// When Java, Maven or the packages are not to be had.
-pub fn run(progress: &Progress, kind: Kind) -> Result<Verdicts> {
+pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
     let jars = jars(progress, "kafka")?;
     let kafka = Kafka {
         broker: None,

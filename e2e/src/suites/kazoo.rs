@@ -18,7 +18,7 @@ use anyhow::{Context, Result, bail};
 use self::realm::Realm;
 use super::junit;
 use super::place::{Place, report, sources};
-use super::verdict::Verdicts;
+use super::result::TestResults;
 use crate::peers::{apache, ports};
 use crate::progress::Progress;
 use crate::{cache, shell};
@@ -35,7 +35,7 @@ const CLUSTER_PORTS: u16 = 30;
 ///
 /// # Errors
 /// When Python or the packages are not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<Verdicts> {
+pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
     let (python, sources_of_kazoo) = prepare(progress)?;
     let xml = place.path().join("kazoo.xml");
     let realm = Realm::start()?;
@@ -63,7 +63,7 @@ pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Resul
         Some(names) => drop(command.args(names.iter().filter_map(|name| node_id(name)))),
     }
     let log = place.run(progress, "kazoo's tests", &mut command, "kazoo.log", LIMIT)?;
-    Ok(junit::verdicts(&report(&xml, &log)?, "::"))
+    Ok(junit::results(&report(&xml, &log)?, "::"))
 }
 
 /// `kazoo.tests.test_x.TestX::test_y`, as the report has it, as pytest wants it.

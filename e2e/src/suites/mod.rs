@@ -16,9 +16,9 @@ pub mod kazoo;
 pub mod place;
 pub mod record;
 pub mod report;
+pub mod result;
 pub mod servers;
 pub mod solr;
-pub mod verdict;
 
 use std::fs;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ use crate::peers::Kind;
 use crate::progress::Progress;
 use place::Place;
 use report::Comparison;
-use verdict::{Verdicts, failed};
+use result::{TestResults, failed};
 
 /// Whose tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -167,21 +167,21 @@ fn check_flaky(progress: &Progress, kinds: &[Kind]) -> Result<()> {
 fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison> {
     let only = (!plan.tests.is_empty()).then_some(plan.tests.as_slice());
     let mut apache = None;
-    let mut quorate = Verdicts::new();
+    let mut quorate = TestResults::new();
     for kind in &plan.kinds {
-        let verdicts = run_one(progress, suite, *kind, only)?;
+        let results = run_one(progress, suite, *kind, only)?;
         match kind {
-            Kind::Quorate => quorate = verdicts,
+            Kind::Quorate => quorate = results,
             Kind::Apache => {
                 if plan.record {
-                    record::write(suite.name(), &verdicts)?;
+                    record::write(suite.name(), &results)?;
                 }
-                apache = Some(verdicts);
+                apache = Some(results);
             }
         }
     }
     let mut apache = match apache {
-        Some(verdicts) => verdicts,
+        Some(results) => results,
         None => record::read(suite.name())?,
     };
     if only.is_some() {
@@ -195,7 +195,7 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
 }
 
 /// Runs the tests of a suite, or those with these names.
-type Run = fn(&Progress, &Place, Option<&[String]>) -> Result<Verdicts>;
+type Run = fn(&Progress, &Place, Option<&[String]>) -> Result<TestResults>;
 
 /// Runs a suite. Each test has one try, but for those that are known to fail by chance.
 ///
@@ -206,7 +206,7 @@ pub fn run_one(
     suite: Suite,
     kind: Kind,
     only: Option<&[String]>,
-) -> Result<Verdicts> {
+) -> Result<TestResults> {
     progress.say(format!("{} on {}", suite.name(), kind.name()));
     let run: Run = match suite {
         Suite::Kafka => return kafka::run(progress, kind),
@@ -219,16 +219,16 @@ pub fn run_one(
     };
     let place = Place::new(kind)?;
     let once = |only: Option<&[String]>| run(progress, &place, only);
-    let mut verdicts = once(only)?;
-    flaky::settle(&mut verdicts, |names| {
+    let mut results = once(only)?;
+    flaky::settle(&mut results, |names| {
         progress.say(format!("failed by chance: {}", names.join(", ")));
         once(Some(names))
     })?;
-    if !failed(&verdicts).is_empty() {
+    if !failed(&results).is_empty() {
         progress.say(format!(
             "reports and logs are kept in {}",
             place.keep().display()
         ));
     }
-    Ok(verdicts)
+    Ok(results)
 }

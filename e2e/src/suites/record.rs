@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::verdict::{Verdict, Verdicts};
+use super::result::{TestResult, TestResults};
 
 /// Where the record of a suite is.
 #[must_use]
@@ -19,8 +19,8 @@ pub fn path(suite: &str) -> PathBuf {
 /// Reads the record of a suite: one line for each test, `passed NAME`, `failed NAME`.
 ///
 /// # Errors
-/// When there is none, or a line is no verdict.
-pub fn read(suite: &str) -> Result<Verdicts> {
+/// When there is none, or a line is no result.
+pub fn read(suite: &str) -> Result<TestResults> {
     let path = path(suite);
     let text = fs::read_to_string(&path)
         .with_context(|| format!("no record of Apache's servers at {}", path.display()))?;
@@ -28,13 +28,13 @@ pub fn read(suite: &str) -> Result<Verdicts> {
         .filter(|line| !line.starts_with('#') && !line.is_empty())
         .map(|line| {
             let (word, name) = line.split_once(' ').context("a line of one word")?;
-            let verdict = match word {
-                "passed" => Verdict::Passed,
-                "failed" => Verdict::Failed(String::new()),
-                "skipped" => Verdict::Skipped(String::new()),
+            let result = match word {
+                "passed" => TestResult::Passed,
+                "failed" => TestResult::Failed(String::new()),
+                "skipped" => TestResult::Skipped(String::new()),
                 other => anyhow::bail!("{other} is no verdict"),
             };
-            Ok((name.to_owned(), verdict))
+            Ok((name.to_owned(), result))
         })
         .collect()
 }
@@ -43,10 +43,10 @@ pub fn read(suite: &str) -> Result<Verdicts> {
 ///
 /// # Errors
 /// As the system's.
-pub fn write(suite: &str, verdicts: &Verdicts) -> Result<()> {
+pub fn write(suite: &str, results: &TestResults) -> Result<()> {
     let mut text = String::from("# How each test ends against Apache ZooKeeper 3.9.5.\n");
-    for (name, verdict) in verdicts {
-        text.push_str(verdict.word());
+    for (name, result) in results {
+        text.push_str(result.word());
         text.push(' ');
         text.push_str(name);
         text.push('\n');

@@ -1,19 +1,19 @@
 //! One suite on both servers, side by side.
 
-use super::verdict::{Verdict, Verdicts, count};
+use super::result::{TestResult, TestResults, count};
 
 /// Longest reason in a table; some show whole lists.
 const REASON_CHARS: usize = 200;
 
-/// The verdicts about both servers.
+/// The results about both servers.
 #[derive(Debug)]
 pub struct Comparison {
     /// The suite's name.
     pub suite: &'static str,
     /// About Apache's servers.
-    pub apache: Verdicts,
+    pub apache: TestResults,
     /// About ours.
-    pub quorate: Verdicts,
+    pub quorate: TestResults,
 }
 
 impl Comparison {
@@ -23,10 +23,10 @@ impl Comparison {
         let passed = self
             .apache
             .iter()
-            .filter(|(_, verdict)| **verdict == Verdict::Passed);
+            .filter(|(_, result)| **result == TestResult::Passed);
         passed
             .map(|(name, _)| name.as_str())
-            .filter(|name| self.quorate.get(*name) != Some(&Verdict::Passed))
+            .filter(|name| self.quorate.get(*name) != Some(&TestResult::Passed))
             .collect()
     }
 
@@ -36,7 +36,7 @@ impl Comparison {
             .apache
             .iter()
             .chain(&self.quorate)
-            .filter(|(_, verdict)| **verdict != Verdict::Passed)
+            .filter(|(_, result)| **result != TestResult::Passed)
             .map(|(name, _)| name.as_str())
             .collect();
         names.sort_unstable();
@@ -47,12 +47,12 @@ impl Comparison {
     /// A line of the table of all suites.
     #[must_use]
     pub fn row(&self) -> String {
-        let counts = |verdicts: &Verdicts| {
+        let counts = |results: &TestResults| {
             format!(
                 "{} passed, {} failed, {} skipped",
-                count(verdicts, "passed"),
-                count(verdicts, "failed"),
-                count(verdicts, "skipped")
+                count(results, "passed"),
+                count(results, "failed"),
+                count(results, "skipped")
             )
         };
         format!(
@@ -76,11 +76,11 @@ impl Comparison {
         );
         for name in names {
             let word =
-                |verdicts: &Verdicts| verdicts.get(name).map_or("did not run", Verdict::word);
+                |results: &TestResults| results.get(name).map_or("did not run", TestResult::word);
             let why = [&self.quorate, &self.apache]
                 .into_iter()
-                .find_map(|verdicts| match verdicts.get(name) {
-                    Some(Verdict::Failed(why) | Verdict::Skipped(why)) if !why.is_empty() => {
+                .find_map(|results| match results.get(name) {
+                    Some(TestResult::Failed(why) | TestResult::Skipped(why)) if !why.is_empty() => {
                         let short: String = why.chars().take(REASON_CHARS).collect();
                         Some(short.replace('|', "\\|"))
                     }
@@ -98,7 +98,7 @@ impl Comparison {
 mod tests {
     use super::*;
 
-    fn verdicts(pairs: &[(&str, Verdict)]) -> Verdicts {
+    fn results(pairs: &[(&str, TestResult)]) -> TestResults {
         pairs
             .iter()
             .map(|(n, v)| ((*n).into(), v.clone()))
@@ -107,18 +107,18 @@ mod tests {
 
     #[test]
     fn what_apache_passes_ours_must_pass() {
-        let failed = Verdict::Failed("why".into());
+        let failed = TestResult::Failed("why".into());
         let comparison = Comparison {
             suite: "x",
-            apache: verdicts(&[
-                ("both", Verdict::Passed),
-                ("gone", Verdict::Passed),
+            apache: results(&[
+                ("both", TestResult::Passed),
+                ("gone", TestResult::Passed),
                 ("theirs", failed.clone()),
-                ("worse", Verdict::Passed),
+                ("worse", TestResult::Passed),
             ]),
-            quorate: verdicts(&[
-                ("both", Verdict::Passed),
-                ("theirs", Verdict::Passed),
+            quorate: results(&[
+                ("both", TestResult::Passed),
+                ("theirs", TestResult::Passed),
                 ("worse", failed),
             ]),
         };

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::place::{jars, sources};
+use super::result::TestResults;
 use super::servers::{Servers, ensure_complete, wait_ready};
-use super::verdict::Verdicts;
 use crate::peers::{Kind, Process, ports, wait_for};
 use crate::plain_http;
 use crate::progress::Progress;
@@ -89,7 +89,7 @@ struct Node {
 ///
 /// # Errors
 /// When Java, Maven or the packages are not to be had, or the servers do not start.
-pub fn run(progress: &Progress, kind: Kind) -> Result<Verdicts> {
+pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
     let jars = jars(progress, "solr")?;
     let servers = Servers::start(kind)?;
     servers.create_root(ROOT)?;

@@ -123,7 +123,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
     settings.extra.push("reconfigEnabled=false".to_owned());
     let mut pair = Pair::start(plan.kinds, servers, &settings)?;
     let mut seeds = Random::new(plan.seed);
-    let (began, mut told) = (Instant::now(), Instant::now());
+    let (began, mut reported) = (Instant::now(), Instant::now());
     let (mut done, mut scripts, mut differences) = (0, 0, 0);
     while done < plan.requests && began.elapsed() < plan.limit {
         let seed = seeds.next_u64();
@@ -140,12 +140,12 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
             // What the difference left behind must not show up as another one.
             pair = Pair::start(plan.kinds, servers, &settings)?;
         }
-        if told.elapsed() > TELL_INTERVAL {
-            told = Instant::now();
-            progress.say(told_rate(done, scripts, began));
+        if reported.elapsed() > TELL_INTERVAL {
+            reported = Instant::now();
+            progress.say(reported_rate(done, scripts, began));
         }
     }
-    progress.say(told_rate(done, scripts, began));
+    progress.say(reported_rate(done, scripts, began));
     if differences > 0 {
         bail!(
             "{differences} differences with --servers {servers} --seed {}",
@@ -155,7 +155,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
     Ok(done)
 }
 
-fn told_rate(done: usize, scripts: usize, began: Instant) -> String {
+fn reported_rate(done: usize, scripts: usize, began: Instant) -> String {
     let seconds = began.elapsed().as_secs_f64();
     #[allow(
         clippy::cast_precision_loss,
@@ -198,7 +198,7 @@ fn settings() -> Settings {
     Settings {
         tick: Duration::from_secs(2),
         extra: vec!["extendedTypesEnabled=true".to_owned()],
-        // Neither a sweep nor a disk may decide what is answered when.
+        // Neither the container manager nor a disk may decide what is answered when.
         properties: vec![
             "znode.container.checkIntervalMs=2000000000".to_owned(),
             "zookeeper.forceSync=no".to_owned(),

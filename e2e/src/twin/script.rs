@@ -93,7 +93,7 @@ pub enum Step {
 /// A negotiation by DIGEST-MD5, right or wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
-    /// Who.
+    /// Name of the user.
     pub user: String,
     /// With which password.
     pub password: String,

@@ -98,7 +98,7 @@ impl Side {
         let address = self.address(Place::Leader)?;
         let base = match self.probe(address)? {
             Some(zxid) => zxid,
-            None => standing_zxid(address)?,
+            None => stable_zxid(address)?,
         };
         self.known.rebase(base);
         self.newest = 0;
@@ -561,7 +561,7 @@ fn own(step: &Step) -> Option<u8> {
 }
 
 /// What `srvr` tells once it tells the same for a while: it may be a transaction late.
-fn standing_zxid(address: SocketAddr) -> Result<i64> {
+fn stable_zxid(address: SocketAddr) -> Result<i64> {
     let (mut last, mut since) = (None, Instant::now());
     loop {
         let text = four_letter::ask(address, "srvr")?;

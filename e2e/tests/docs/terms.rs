@@ -9,7 +9,7 @@ const PAGE: &str = "# Work\n\n## Terms\n\n\
                     ## More\n\n| a | `steered` |\n|---|---|\n| b | `follow` |\n";
 
 /// The lines with findings, as they are told.
-fn told(findings: &[terms::Finding]) -> Vec<String> {
+fn reported(findings: &[terms::Finding]) -> Vec<String> {
     findings.iter().map(ToString::to_string).collect()
 }
 
@@ -20,7 +20,7 @@ fn texts_for_users_have_no_refused_phrase() {
 }
 
 #[test]
-fn refused_phrases_are_told_with_their_line_and_the_term() {
+fn refused_phrases_are_reported_with_their_line_and_the_term() {
     let phrases = terms::phrases(PAGE).unwrap();
     let transfer = "\"pass on the lead\": the term is \"leadership transfer\"";
     for (text, expected) in [
@@ -32,7 +32,11 @@ fn refused_phrases_are_told_with_their_line_and_the_term() {
             "3: \"vouch\": the term is \"bootstrap\"".to_owned(),
         ),
     ] {
-        assert_eq!(told(&terms::find(&phrases, text)), [expected], "{text:?}");
+        assert_eq!(
+            reported(&terms::find(&phrases, text)),
+            [expected],
+            "{text:?}"
+        );
     }
     for good in [
         "the others follow, steered by nobody",

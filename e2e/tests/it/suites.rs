@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::suites::report::Comparison;
-use quorate_e2e::suites::verdict::Verdict;
+use quorate_e2e::suites::result::TestResult;
 use quorate_e2e::suites::{Suite, record, run_one};
 
 use crate::alone;
@@ -39,8 +39,8 @@ fn kazoo_comes_by_tls_to_servers_on_the_stores_that_it_made() -> Result<()> {
     let _alone = alone();
     let progress = Progress::default();
     let only = [BY_TLS.to_owned()];
-    let verdicts = run_one(&progress, Suite::Kazoo, Kind::Quorate, Some(&only))?;
-    let verdict = verdicts.get(BY_TLS);
-    ensure!(verdict == Some(&Verdict::Passed), "{verdict:?}");
+    let results = run_one(&progress, Suite::Kazoo, Kind::Quorate, Some(&only))?;
+    let result = results.get(BY_TLS);
+    ensure!(result == Some(&TestResult::Passed), "{result:?}");
     Ok(())
 }

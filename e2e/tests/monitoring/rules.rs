@@ -30,7 +30,7 @@ fn promtool_takes_the_rules_and_the_configuration() {
 }
 
 #[test]
-fn rules_fire_and_are_silent_as_told() {
+fn rules_fire_and_are_silent_as_specified() {
     let files = names(RULE_TESTS).unwrap();
     let files = files.iter().map(|name| file(RULE_TESTS).join(name));
     succeeds(promtool().args(["test", "rules"]).args(files));

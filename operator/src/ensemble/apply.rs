@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::build::{Resources, fingerprint_of};
 use super::delete::{Deletion, delete};
 use super::error::{Called, ReconcileError};
-use super::observe::{Observed, Surplus, SurplusKind};
+use super::observe::{Observed, Prunable, PrunableKind};
 use super::refusals::Refusal;
 use super::undone::{Undone, contested, removed};
 
@@ -179,7 +179,7 @@ pub async fn objects(
         to.apply(set, "apply the StatefulSet of a zone").await?;
     }
     // One that is to go is made again when it is gone.
-    let goes = |name: &str| seen.surplus.iter().any(|object| object.name == name);
+    let goes = |name: &str| seen.to_prune.iter().any(|object| object.name == name);
     let stays = |set: &StatefulSet| !goes(&set.name_any());
     let ends = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
     if let Some(set) = backup.filter(|set| !is_held && !ends && stays(set)) {
@@ -197,20 +197,20 @@ pub async fn remove(
     client: &Client,
     namespace: &str,
     ledger: &Ledger,
-    object: &Surplus,
+    object: &Prunable,
 ) -> Result<(), ReconcileError> {
     let key = format!("{:?} {namespace}/{}", object.kind, object.name);
     ledger.entries().remove(&key);
     let deletion = match object.kind {
-        SurplusKind::StatefulSet => remove_one::<StatefulSet>(client, namespace, object).await?,
-        SurplusKind::Service => remove_one::<Service>(client, namespace, object).await?,
-        SurplusKind::PodDisruptionBudget => {
+        PrunableKind::StatefulSet => remove_one::<StatefulSet>(client, namespace, object).await?,
+        PrunableKind::Service => remove_one::<Service>(client, namespace, object).await?,
+        PrunableKind::PodDisruptionBudget => {
             remove_one::<PodDisruptionBudget>(client, namespace, object).await?
         }
-        SurplusKind::EndpointSlice => {
+        PrunableKind::EndpointSlice => {
             remove_one::<EndpointSlice>(client, namespace, object).await?
         }
-        SurplusKind::NetworkPolicy => {
+        PrunableKind::NetworkPolicy => {
             remove_one::<NetworkPolicy>(client, namespace, object).await?
         }
     };
@@ -232,7 +232,7 @@ pub async fn remove(
 async fn remove_one<K>(
     client: &Client,
     namespace: &str,
-    object: &Surplus,
+    object: &Prunable,
 ) -> Result<Deletion, ReconcileError>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,

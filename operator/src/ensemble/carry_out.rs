@@ -95,7 +95,7 @@ pub(super) async fn carry_out<M: Members>(
         } => {
             let request = VoteRequest {
                 action: *action,
-                life: &server.life,
+                instance_id: &server.instance_id,
                 generation: *generation,
             };
             match context
@@ -141,17 +141,17 @@ async fn form<M: Members>(
     credential: &Credential,
     (servers, restored): (&[Place], bool),
 ) -> Outcome {
-    let told = servers.iter().map(async |server| {
+    let reported = servers.iter().map(async |server| {
         let beginning = Beginning {
             ensemble_id: &ensemble.ensemble_id,
-            life: &server.life,
+            instance_id: &server.instance_id,
             restored,
         };
         let members = &context.members;
-        let told = members.form(server.ip, credential, beginning).await;
-        told.map_err(|undone| format!("{}: {undone}", server.pod))
+        let reported = members.form(server.ip, credential, beginning).await;
+        reported.map_err(|undone| format!("{}: {undone}", server.pod))
     });
-    let refusals: Vec<String> = join_all(told)
+    let refusals: Vec<String> = join_all(reported)
         .await
         .into_iter()
         .filter_map(Result::err)

@@ -12,7 +12,7 @@ use super::error::ReconcileError;
 use super::merge_patch::merge_patch;
 use super::migration;
 use super::observe::Observed;
-use super::plan::{Plan, Step, Truth, Verdict};
+use super::plan::{Condition, ConditionStatus, Plan, Step};
 use super::refusals::{self, Refusal};
 use super::rehearsal::{Wanted, missing, outdated, rehearse, unclaimed};
 use super::retained;
@@ -122,9 +122,9 @@ impl Deeds {
         let mut wanted = build::build(
             ensemble,
             &plan.members,
-            plan.slots,
+            plan.voter_replicas,
             &plan.claims,
-            &plan.stamps,
+            &plan.config_hashes,
             &Zones::of(ensemble, found.latched, observed),
         );
         let refusals = Self::select_pods(context, found).await?;
@@ -139,7 +139,7 @@ impl Deeds {
         if !self.applied.refusals.is_empty() {
             return Ok(());
         }
-        for object in &observed.surplus {
+        for object in &observed.to_prune {
             context.leadership.confirm().await?;
             apply::remove(client, namespace, ledger, object).await?;
         }
@@ -254,7 +254,12 @@ impl Deeds {
                  ensemble at a time",
                 progressing.message
             );
-            *progressing = Verdict::new(progressing.kind, Truth::True, "WaitingForTurn", message);
+            *progressing = Condition::new(
+                progressing.kind,
+                ConditionStatus::True,
+                "WaitingForTurn",
+                message,
+            );
         }
         refusals::show(&self.applied.refusals, &mut plan.conditions);
     }

@@ -10,7 +10,7 @@ use crate::crd::{Endpoint, ListenerType};
 
 /// How a Service is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reach {
+pub struct Exposure {
     /// Ports for clients.
     ports: Vec<ClientPort>,
     /// Addresses and names that a load balancer gave it.
@@ -26,7 +26,7 @@ struct ClientPort {
     node: Option<i32>,
 }
 
-impl Reach {
+impl Exposure {
     /// Reads it of a Service, with its name.
     pub(super) fn of(service: &Service) -> Option<(String, Self)> {
         let name = service.metadata.name.clone()?;
@@ -62,7 +62,7 @@ impl Reach {
 /// Lists the ways for clients: the Service of the voters, those of zones, and the listeners.
 pub(super) fn endpoints(
     ensemble: &ValidatedEnsemble,
-    services: &BTreeMap<String, Reach>,
+    services: &BTreeMap<String, Exposure>,
 ) -> Vec<Endpoint> {
     let inside = |service: String| {
         let host = ensemble.service_host(&service);
@@ -77,7 +77,9 @@ pub(super) fn endpoints(
             // Which nodes there are is for others to say.
             ListenerType::NodePort => (service, Vec::new()),
             ListenerType::LoadBalancer => {
-                let given = services.get(&service).map(|reach| reach.outside.clone());
+                let given = services
+                    .get(&service)
+                    .map(|exposure| exposure.outside.clone());
                 (service, given.unwrap_or_default())
             }
         }
@@ -87,19 +89,19 @@ pub(super) fn endpoints(
         .chain(zones)
         .chain(listeners)
         .filter_map(|(service, hosts)| {
-            let reach = services.get(&service)?;
-            Some(endpoint(service, &hosts, reach))
+            let exposure = services.get(&service)?;
+            Some(endpoint(service, &hosts, exposure))
         })
         .collect()
 }
 
-fn endpoint(service: String, hosts: &[String], reach: &Reach) -> Endpoint {
+fn endpoint(service: String, hosts: &[String], exposure: &Exposure) -> Endpoint {
     let connect = |port: ClientPort| {
         let hosts = hosts.iter().map(|host| format!("{host}:{}", port.number));
         let hosts: Vec<String> = hosts.collect();
         (!hosts.is_empty()).then(|| hosts.join(","))
     };
-    let (plain, tls) = (reach.port(false), reach.port(true));
+    let (plain, tls) = (exposure.port(false), exposure.port(true));
     Endpoint {
         service,
         plain: plain.and_then(connect),
@@ -117,7 +119,7 @@ mod tests {
     use crate::crd::{ClientTlsMode, Listener};
     use crate::fixtures::{listener, valid_with_observers};
 
-    fn reach(name: &str, node_ports: bool, status: serde_json::Value) -> (String, Reach) {
+    fn exposure(name: &str, node_ports: bool, status: serde_json::Value) -> (String, Exposure) {
         let node = |number: i32| node_ports.then_some(number);
         let service: Service = serde_json::from_value(json!({
             "metadata": {"name": name},
@@ -128,7 +130,7 @@ mod tests {
             "status": status,
         }))
         .unwrap();
-        Reach::of(&service).unwrap()
+        Exposure::of(&service).unwrap()
     }
 
     #[test]
@@ -151,12 +153,12 @@ mod tests {
             {"ip": "192.0.2.7"}, {"ip": "2001:db8::7"}, {"hostname": "lb.example.com"},
         ]}});
         let services = BTreeMap::from([
-            reach("demo-client", false, json!({})),
-            reach("demo-observer-a", false, json!({})),
-            reach("demo-listener-in", false, json!({})),
-            reach("demo-listener-node", true, json!({})),
-            reach("demo-listener-edge", true, given),
-            reach("demo-listener-waits", true, json!({"loadBalancer": {}})),
+            exposure("demo-client", false, json!({})),
+            exposure("demo-observer-a", false, json!({})),
+            exposure("demo-listener-in", false, json!({})),
+            exposure("demo-listener-node", true, json!({})),
+            exposure("demo-listener-edge", true, given),
+            exposure("demo-listener-waits", true, json!({"loadBalancer": {}})),
         ]);
         let found = json!(endpoints(&ensemble, &services));
         let inside = |service: &str| {

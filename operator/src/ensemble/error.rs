@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_that_goes_is_told_from_what_is_forbidden() {
+    fn a_namespace_that_goes_is_distinguished_from_what_is_forbidden() {
         let refused = |cause: &str| {
             let status = json!({
                 "status": "Failure", "reason": "Forbidden", "code": 403, "message": "no",

@@ -61,20 +61,20 @@ use crate::members::Members;
 use crate::metrics::{Metrics, View};
 use crate::traces::ReconcileTraces;
 
-/// Pace of looking at an ensemble that cannot be carried out; a change of it comes as an event.
-const PACE_REFUSED: std::time::Duration = std::time::Duration::from_secs(60);
+/// Interval of looking at an ensemble that cannot be carried out; a change of it comes as an event.
+const REQUEUE_INVALID: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// Pace of trying again what the API server refuses: that its reason is gone, nobody tells.
-const PACE_NOT_TAKEN: std::time::Duration = std::time::Duration::from_secs(10);
+/// Interval of trying again what the API server refuses: that its reason is gone, nobody tells.
+const REQUEUE_REFUSED: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Why a new ensemble waits for one that was deleted.
 const LEAVING: &str = "EarlierEnsembleLeaving";
 
-/// Pace of looking whether it is gone: nobody tells of its objects.
-const PACE_LEAVING: std::time::Duration = std::time::Duration::from_secs(3);
+/// Interval of looking whether it is gone: nobody tells of its objects.
+const REQUEUE_DELETING: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// Pace of looking again when an object had changed before it was written.
-const PACE_OVERTAKEN: std::time::Duration = std::time::Duration::from_millis(300);
+/// Interval of looking again when an object had changed before it was written.
+const REQUEUE_CONFLICT: std::time::Duration = std::time::Duration::from_millis(300);
 
 /// What a reconcile works with; clones share what is remembered.
 #[derive(Clone)]
@@ -122,10 +122,10 @@ pub async fn reconcile<M: Members>(
             Ok(next)
         }
         // The cluster moves on while it is looked at; the next look is as good.
-        Err(error) if error.is_conflict() => Ok(Action::requeue(PACE_OVERTAKEN)),
+        Err(error) if error.is_conflict() => Ok(Action::requeue(REQUEUE_CONFLICT)),
         Err(error) if error.is_of_terminating_namespace() => {
             tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
-            Ok(Action::requeue(PACE_REFUSED))
+            Ok(Action::requeue(REQUEUE_INVALID))
         }
         Err(error) => Err(error),
     }
@@ -170,7 +170,7 @@ async fn look<M: Members>(
             observed.of_earlier.join(", ")
         );
         refuse(context, &object, LEAVING, &message).await?;
-        return Ok(Action::requeue(PACE_LEAVING));
+        return Ok(Action::requeue(REQUEUE_DELETING));
     }
     let is_new = object
         .status
@@ -184,13 +184,13 @@ async fn look<M: Members>(
         Ok(ensemble) => match migration::not_found(&ensemble, &observed.old) {
             Some(message) => {
                 refuse(context, &object, "OldEnsembleNotFound", &message).await?;
-                Ok(Action::requeue(PACE_NOT_TAKEN))
+                Ok(Action::requeue(REQUEUE_REFUSED))
             }
             None => Box::pin(go_on(context, object, &ensemble, &observed)).await,
         },
         Err(Hindrance::Leaving(message)) => {
             refuse(context, &object, LEAVING, &message).await?;
-            Ok(Action::requeue(PACE_LEAVING))
+            Ok(Action::requeue(REQUEUE_DELETING))
         }
         Err(Hindrance::Unclear(message)) => {
             refuse(context, &object, "VolumesUnclear", &message).await
@@ -240,7 +240,7 @@ async fn go_on<M: Members>(
     let mut deeds = Deeds::default();
     let done = Box::pin(deeds.carry_out(context, &found)).await;
     let failed = match done {
-        Ok(()) if deeds.issued => return Ok(Action::requeue(PACE_OVERTAKEN)),
+        Ok(()) if deeds.issued => return Ok(Action::requeue(REQUEUE_CONFLICT)),
         Ok(()) => None,
         Err(error) if error.leaves_status() => Some(error),
         Err(error) => return Err(error),
@@ -262,7 +262,7 @@ async fn go_on<M: Members>(
     }
     published?;
     let again = match deeds.is_refused() {
-        true => plan.look_again.min(PACE_NOT_TAKEN),
+        true => plan.look_again.min(REQUEUE_REFUSED),
         false => plan.look_again,
     };
     Ok(Action::requeue(again))
@@ -288,7 +288,7 @@ async fn refuse<M: Members>(
         context.metrics.refused(reason);
     }
     publish(context, object.clone(), &status, &View::default()).await?;
-    Ok(Action::requeue(PACE_REFUSED))
+    Ok(Action::requeue(REQUEUE_INVALID))
 }
 
 /// Writes what is to be known about the ensemble, and shows the same in the metrics.
@@ -338,16 +338,16 @@ fn log_changes(ensemble: &ValidatedEnsemble, previous: Option<&ZkEnsembleStatus>
     let before = previous
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
-    for verdict in &plan.conditions {
+    for condition in &plan.conditions {
         let same = before.iter().any(|old| {
-            old.type_ == verdict.kind
-                && old.status == verdict.truth.as_str()
-                && old.reason == verdict.reason
+            old.type_ == condition.kind
+                && old.status == condition.status.as_str()
+                && old.reason == condition.reason
         });
         if !same {
             tracing::info!(ensemble = %ensemble.name, namespace = %ensemble.namespace,
-                condition = verdict.kind, status = verdict.truth.as_str(),
-                reason = verdict.reason, message = %verdict.message, "condition changed");
+                condition = condition.kind, status = condition.status.as_str(),
+                reason = condition.reason, message = %condition.message, "condition changed");
         }
     }
 }

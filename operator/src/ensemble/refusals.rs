@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use kube::core::Status;
 
 use super::error::{ReconcileError, is_terminating};
-use super::plan::{Truth, Verdict};
+use super::plan::{Condition, ConditionStatus};
 use crate::crd::condition_type;
 
 /// Longest text of the API server that is repeated, bytes: the note of an event has room for it.
 const WORDS_LEN_MAX: usize = 640;
 
 /// Refusals that a condition tells at most.
-const TOLD_MAX: usize = 3;
+const REPORTED_MAX: usize = 3;
 
 /// Fields of pods, and the fields of the spec that they follow from. The first that fits counts.
 const FIELDS_OF_PODS: [(&str, &str); 9] = [
@@ -187,34 +187,40 @@ fn words(status: &Status) -> String {
 }
 
 /// Says in the conditions what is refused. What was observed stays said.
-pub(super) fn show(refusals: &[Refusal], verdicts: &mut [Verdict]) {
+pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
     let Some(first) = refusals.first() else {
         return;
     };
-    let mut told: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
-    let more = told.len().saturating_sub(TOLD_MAX);
-    told.truncate(TOLD_MAX);
-    let mut message = told.join("; ");
+    let mut reported: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
+    let more = reported.len().saturating_sub(REPORTED_MAX);
+    reported.truncate(REPORTED_MAX);
+    let mut message = reported.join("; ");
     if more > 0 {
         message = format!("{message}; and {more} more");
     }
     let held = refusals.iter().any(Refusal::holds_servers);
-    for verdict in verdicts {
-        let waits = matches!(verdict.reason, "Creating" | "UpdatingObjects");
-        let (truth, is_good) = match verdict.kind {
-            condition_type::DEGRADED => (Truth::True, verdict.truth == Truth::False),
-            condition_type::READY if held || waits || verdict.truth == Truth::True => {
-                (Truth::False, waits || verdict.truth == Truth::True)
+    for condition in conditions {
+        let waits = matches!(condition.reason, "Creating" | "UpdatingObjects");
+        let (status, is_good) = match condition.kind {
+            condition_type::DEGRADED => (
+                ConditionStatus::True,
+                condition.status == ConditionStatus::False,
+            ),
+            condition_type::READY if held || waits || condition.status == ConditionStatus::True => {
+                (
+                    ConditionStatus::False,
+                    waits || condition.status == ConditionStatus::True,
+                )
             }
             // Nothing goes on, whatever was to be done next.
-            condition_type::PROGRESSING if held || waits => (Truth::False, true),
+            condition_type::PROGRESSING if held || waits => (ConditionStatus::False, true),
             _ => continue,
         };
         let message = match is_good {
             true => message.clone(),
-            false => format!("{message}; {}", verdict.message),
+            false => format!("{message}; {}", condition.message),
         };
-        *verdict = Verdict::new(verdict.kind, truth, first.reason, message);
+        *condition = Condition::new(condition.kind, status, first.reason, message);
     }
 }
 
@@ -268,21 +274,30 @@ mod tests {
     #[test]
     fn what_was_wrong_before_stays_said() {
         let found = [refusal("Service", "a-client", 422, "", "spec").unwrap()];
-        let verdict = |kind, truth, text: &str| Verdict::new(kind, truth, "VoterCrashing", text);
-        let mut verdicts = [
-            verdict(condition_type::QUORUM_AVAILABLE, Truth::True, "leads"),
-            verdict(condition_type::DEGRADED, Truth::True, "a-voter-1 crashes"),
-            verdict(condition_type::READY, Truth::False, "2 of 3"),
-            verdict(condition_type::PROGRESSING, Truth::True, "waits"),
+        let condition =
+            |kind, status, text: &str| Condition::new(kind, status, "VoterCrashing", text);
+        let mut conditions = [
+            condition(
+                condition_type::QUORUM_AVAILABLE,
+                ConditionStatus::True,
+                "leads",
+            ),
+            condition(
+                condition_type::DEGRADED,
+                ConditionStatus::True,
+                "a-voter-1 crashes",
+            ),
+            condition(condition_type::READY, ConditionStatus::False, "2 of 3"),
+            condition(condition_type::PROGRESSING, ConditionStatus::True, "waits"),
         ];
-        let before = verdicts.clone();
-        show(&[], &mut verdicts);
-        assert_eq!(verdicts, before);
-        show(&found, &mut verdicts);
-        assert_eq!(verdicts[0], before[0]);
-        assert_eq!(verdicts[1].reason, "ObjectInvalid");
-        assert!(verdicts[1].message.ends_with("; a-voter-1 crashes"));
+        let before = conditions.clone();
+        show(&[], &mut conditions);
+        assert_eq!(conditions, before);
+        show(&found, &mut conditions);
+        assert_eq!(conditions[0], before[0]);
+        assert_eq!(conditions[1].reason, "ObjectInvalid");
+        assert!(conditions[1].message.ends_with("; a-voter-1 crashes"));
         // Servers need no Service for clients.
-        assert_eq!(verdicts[2..], before[2..]);
+        assert_eq!(conditions[2..], before[2..]);
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Wanted {
 pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<Wanted> {
     let knows = |set: &&ServerSet| !set.terminating && set.update_revision.is_some();
     let voters = observed.voter_set.as_ref().filter(knows).and_then(|set| {
-        let id = (1..=set.slots).find(|id| !observed.voters.contains_key(id))?;
+        let id = (1..=set.voter_replicas).find(|id| !observed.voters.contains_key(id))?;
         Some(Wanted {
             set: ensemble.voter_set_name(),
             pod: ensemble.pod_of(id),
@@ -48,7 +48,7 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
     let observers = ensemble.observers.groups.iter().filter_map(|group| {
         let found = observed.observers.get(&group.zone)?;
         let set = found.set.as_ref().filter(knows)?;
-        let mut ids = (0..set.slots).map(|ordinal| group.id_base.saturating_add(ordinal));
+        let mut ids = (0..set.voter_replicas).map(|ordinal| group.id_base.saturating_add(ordinal));
         let id = ids.find(|id| !found.pods.contains_key(id))?;
         Some(Wanted {
             set: ensemble.observer_set_name(&group.zone),

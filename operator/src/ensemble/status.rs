@@ -5,7 +5,7 @@ mod news;
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{self as meta, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, Resource};
@@ -18,7 +18,7 @@ use super::certificates::TlsSpec;
 use super::endpoints;
 use super::error::{Called, ReconcileError};
 use super::observe::Observed;
-use super::plan::{Plan, Truth, Verdict, member_state};
+use super::plan::{Condition, ConditionStatus, Plan, member_state};
 use super::validate::ValidatedEnsemble;
 use crate::crd::{
     Leader, Member, MemberRole, MemberState, ObserverCounts, ObserverZoneStatus, Operation,
@@ -134,18 +134,18 @@ pub fn report(
             _ => ensemble.pod_of(id),
         },
     });
-    let mut verdicts = plan.conditions.clone();
+    let mut planned = plan.conditions.clone();
     if let Some(why) = failed {
-        let progressing = verdicts
+        let progressing = planned
             .iter_mut()
-            .find(|verdict| verdict.kind == condition_type::PROGRESSING);
+            .find(|condition| condition.kind == condition_type::PROGRESSING);
         if let Some(progressing) = progressing {
             progressing.message = format!("{}; {why}", progressing.message);
         }
     }
     ZkEnsembleStatus {
         observed_generation: ensemble.generation,
-        conditions: conditions(latched, &verdicts, ensemble.generation, now),
+        conditions: conditions(latched, &planned, ensemble.generation, now),
         operation: operation(latched, plan, now),
         backup: backup::on_record(
             latched.and_then(|status| status.backup.as_ref()),
@@ -179,27 +179,30 @@ pub fn refusal(
     message: &str,
     now: Timestamp,
 ) -> ZkEnsembleStatus {
-    let verdict = |kind, truth| Verdict::new(kind, truth, reason, message);
-    let verdicts = [
-        verdict(condition_type::READY, Truth::False),
-        verdict(condition_type::QUORUM_AVAILABLE, Truth::Unknown),
-        verdict(condition_type::PROGRESSING, Truth::False),
-        verdict(condition_type::DEGRADED, Truth::True),
-        verdict(condition_type::DISRUPTION_SAFE, Truth::Unknown),
-        verdict(condition_type::ZONE_FAULT_TOLERANT, Truth::Unknown),
+    let condition = |kind, status| Condition::new(kind, status, reason, message);
+    let planned = [
+        condition(condition_type::READY, ConditionStatus::False),
+        condition(condition_type::QUORUM_AVAILABLE, ConditionStatus::Unknown),
+        condition(condition_type::PROGRESSING, ConditionStatus::False),
+        condition(condition_type::DEGRADED, ConditionStatus::True),
+        condition(condition_type::DISRUPTION_SAFE, ConditionStatus::Unknown),
+        condition(
+            condition_type::ZONE_FAULT_TOLERANT,
+            ConditionStatus::Unknown,
+        ),
     ];
     let tls = object.spec.tls.as_ref().map(TlsSpec::from);
     let tls = tls.filter(TlsSpec::is_on);
     let backup = object.spec.backup.as_ref();
-    let verdicts: Vec<Verdict> = verdicts
+    let planned: Vec<Condition> = planned
         .into_iter()
-        .chain(tls.map(|_| verdict(condition_type::CERTIFICATES_VALID, Truth::Unknown)))
-        .chain(backup.map(|_| verdict(condition_type::BACKUP_HEALTHY, Truth::Unknown)))
+        .chain(tls.map(|_| condition(condition_type::CERTIFICATES_VALID, ConditionStatus::Unknown)))
+        .chain(backup.map(|_| condition(condition_type::BACKUP_HEALTHY, ConditionStatus::Unknown)))
         .collect();
     let previous = object.status.as_ref();
     ZkEnsembleStatus {
         observed_generation: object.metadata.generation,
-        conditions: conditions(previous, &verdicts, object.metadata.generation, now),
+        conditions: conditions(previous, &planned, object.metadata.generation, now),
         ..previous.cloned().unwrap_or_default()
     }
 }
@@ -277,37 +280,37 @@ fn member(
     }
 }
 
-/// Verdicts with their times: a condition keeps its transition time until its status changes.
+/// Conditions with their times: a condition keeps its transition time until its status changes.
 fn conditions(
     previous: Option<&ZkEnsembleStatus>,
-    verdicts: &[Verdict],
+    planned: &[Condition],
     generation: Option<i64>,
     now: Timestamp,
-) -> Vec<Condition> {
+) -> Vec<meta::Condition> {
     let before = previous
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
     let since_now = Time(whole_seconds(now));
-    let with_time = |verdict: &Verdict| {
+    let with_time = |condition: &Condition| {
         let same = before
             .iter()
-            .find(|old| old.type_ == verdict.kind && old.status == verdict.truth.as_str());
+            .find(|old| old.type_ == condition.kind && old.status == condition.status.as_str());
         // Stores name each request in their errors, which is no news.
         let said = same.filter(|old| {
-            verdict.kind == condition_type::BACKUP_HEALTHY
-                && backup::says_the_same(&old.message, &verdict.message)
+            condition.kind == condition_type::BACKUP_HEALTHY
+                && backup::says_the_same(&old.message, &condition.message)
         });
-        Condition {
-            type_: verdict.kind.to_owned(),
-            status: verdict.truth.as_str().to_owned(),
-            reason: verdict.reason.to_owned(),
-            message: said.map_or(&verdict.message, |old| &old.message).clone(),
+        meta::Condition {
+            type_: condition.kind.to_owned(),
+            status: condition.status.as_str().to_owned(),
+            reason: condition.reason.to_owned(),
+            message: said.map_or(&condition.message, |old| &old.message).clone(),
             observed_generation: generation,
             last_transition_time: same
                 .map_or(since_now.clone(), |old| old.last_transition_time.clone()),
         }
     };
-    verdicts.iter().map(with_time).collect()
+    planned.iter().map(with_time).collect()
 }
 
 /// What is being done, since it was first seen to be done.

@@ -36,8 +36,8 @@ pub(super) fn removed(wanted: &Value, found: &Value, written: &Value) -> Vec<(St
     let still = lacks(written);
     let mut fields = lacks(found);
     fields.retain(|field| !still.contains(field));
-    let told = |field| (field, "it was removed".to_owned());
-    fields.into_iter().map(told).collect()
+    let reported = |field| (field, "it was removed".to_owned());
+    fields.into_iter().map(reported).collect()
 }
 
 /// Collects what one has and the other has not. Other values are none of it.
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_removed_is_told_and_what_no_api_server_keeps_is_not() {
+    fn what_was_removed_is_reported_and_what_no_api_server_keeps_is_not() {
         let wanted = json!({"spec": {
             "selector": {"app": "a", "role": "b"}, "ports": [{"port": 1}, {"port": 2}], "unknown": 1, "none": "",
         }});

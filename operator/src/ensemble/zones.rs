@@ -56,7 +56,7 @@ mod tests {
     use crate::fixtures::{healthy, now, valid_with_observers};
 
     /// The status after one look, and what servers are told in the next.
-    fn told(
+    fn reported(
         ensemble: &ValidatedEnsemble,
         status: &ZkEnsembleStatus,
         observed: &Observed,
@@ -76,31 +76,31 @@ mod tests {
         let all = [
             "1 zone-1", "2 zone-2", "3 zone-3", "32 a", "33 a", "64 b", "96 c",
         ];
-        let (status, at_rest) = told(&ensemble, &ZkEnsembleStatus::default(), &healthy());
+        let (status, at_rest) = reported(&ensemble, &ZkEnsembleStatus::default(), &healthy());
         assert_eq!(at_rest, all);
         let mut away = healthy().missing(2);
         let waiting = away.voter_mut(3);
         (waiting.node, waiting.zone) = (None, None);
         away.observers.clear();
         // Twice: the record of it is kept, too.
-        let (status, _) = told(&ensemble, &status, &away);
-        let (status, still) = told(&ensemble, &status, &away);
+        let (status, _) = reported(&ensemble, &status, &away);
+        let (status, still) = reported(&ensemble, &status, &away);
         assert_eq!(still, all);
         let counted = status.voters.as_ref().and_then(|voters| voters.zones);
         assert_eq!(counted, Some(1), "of nodes that there are");
         let mut moved = healthy();
         moved.voter_mut(2).zone = Some("zone-3".to_owned());
-        let (_, words) = told(&ensemble, &status, &moved);
+        let (_, words) = reported(&ensemble, &status, &moved);
         assert_eq!(words[1], "2 zone-3");
     }
 
     #[test]
-    fn what_a_server_would_refuse_is_not_told() {
+    fn what_a_server_would_refuse_is_not_reported() {
         let ensemble = valid_with_observers(0);
         let mut observed = healthy(&ensemble, 1);
         observed.voter_mut(1).zone = Some(String::new());
         observed.voter_mut(2).zone = Some("a\nserver.9=evil:1:2".to_owned());
-        let (_, words) = told(&ensemble, &ZkEnsembleStatus::default(), &observed);
+        let (_, words) = reported(&ensemble, &ZkEnsembleStatus::default(), &observed);
         assert_eq!(words, ["3 zone-3"]);
     }
 }

@@ -52,9 +52,9 @@ where
         // Nothing is sent before it is polled.
         let answer = self.inner.call(request);
         Box::pin(async move {
-            failpoints.reach(When::Before, &call).await?;
+            failpoints.hit(When::Before, &call).await?;
             let answer = answer.await.map_err(Into::into)?;
-            failpoints.reach(When::After, &call).await?;
+            failpoints.hit(When::After, &call).await?;
             Ok(answer)
         })
     }

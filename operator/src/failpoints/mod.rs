@@ -69,7 +69,7 @@ pub enum Action {
     Unwind,
     /// The call hangs until it is let go.
     #[cfg(test)]
-    Hang(Arc<Gate>),
+    Hang(Arc<Barrier>),
 }
 
 /// The end of an operator in a test.
@@ -80,7 +80,7 @@ pub(crate) struct Killed;
 /// Where a call hangs.
 #[cfg(test)]
 #[derive(Debug, Default)]
-pub struct Gate {
+pub struct Barrier {
     /// It hangs now.
     pub reached: tokio::sync::Notify,
     /// It may go on.
@@ -191,7 +191,7 @@ impl Failpoints {
     /// # Errors
     ///
     /// Where an error is asked for, or the call has no name.
-    pub async fn reach(&self, when: When, name: &str) -> Result<(), Fault> {
+    pub async fn hit(&self, when: When, name: &str) -> Result<(), Fault> {
         let call = CALLS.into_iter().find(|call| *call == name);
         let call = call.ok_or_else(|| Fault::Unnamed(name.to_owned()))?;
         let site = Site { when, call };
@@ -214,9 +214,9 @@ impl Failpoints {
             #[cfg(test)]
             Action::Unwind => std::panic::resume_unwind(Box::new(Killed)),
             #[cfg(test)]
-            Action::Hang(gate) => {
-                gate.reached.notify_one();
-                gate.open.notified().await;
+            Action::Hang(barrier) => {
+                barrier.reached.notify_one();
+                barrier.open.notified().await;
                 Ok(())
             }
         }
@@ -259,10 +259,10 @@ mod tests {
         let failpoints = Failpoints::new(vec![switch]);
         let mut outcomes = Vec::new();
         for when in [When::Before, When::After].repeat(3) {
-            outcomes.push(failpoints.reach(when, "delete-pods").await.is_ok());
+            outcomes.push(failpoints.hit(when, "delete-pods").await.is_ok());
         }
         assert_eq!(outcomes, [true, true, true, false, true, true]);
-        let unnamed = failpoints.reach(When::Before, "delete-nodes").await;
+        let unnamed = failpoints.hit(When::Before, "delete-nodes").await;
         assert!(matches!(unnamed, Err(Fault::Unnamed(_))), "{unnamed:?}");
     }
 }

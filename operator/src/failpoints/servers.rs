@@ -36,9 +36,9 @@ impl From<Fault> for Undone {
 
 impl<M: Members> Members for FailpointMembers<M> {
     async fn ask(&self, ip: IpAddr) -> Result<MemberReport, Silence> {
-        self.failpoints.reach(When::Before, "ask-server").await?;
+        self.failpoints.hit(When::Before, "ask-server").await?;
         let report = self.inner.ask(ip).await?;
-        self.failpoints.reach(When::After, "ask-server").await?;
+        self.failpoints.hit(When::After, "ask-server").await?;
         Ok(report)
     }
 
@@ -48,25 +48,23 @@ impl<M: Members> Members for FailpointMembers<M> {
         credential: &Credential,
         beginning: Beginning<'_>,
     ) -> Result<(), Undone> {
-        self.failpoints.reach(When::Before, "form-server").await?;
+        self.failpoints.hit(When::Before, "form-server").await?;
         self.inner.form(ip, credential, beginning).await?;
-        self.failpoints.reach(When::After, "form-server").await?;
+        self.failpoints.hit(When::After, "form-server").await?;
         Ok(())
     }
 
     async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
-        self.failpoints.reach(When::Before, "ask-backup").await?;
+        self.failpoints.hit(When::Before, "ask-backup").await?;
         let report = self.inner.ask_backup(ip).await?;
-        self.failpoints.reach(When::After, "ask-backup").await?;
+        self.failpoints.hit(When::After, "ask-backup").await?;
         Ok(report)
     }
 
     async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
-        self.failpoints
-            .reach(When::Before, "ask-old-server")
-            .await?;
+        self.failpoints.hit(When::Before, "ask-old-server").await?;
         let report = self.inner.ask_old(address).await?;
-        self.failpoints.reach(When::After, "ask-old-server").await?;
+        self.failpoints.hit(When::After, "ask-old-server").await?;
         Ok(report)
     }
 
@@ -76,9 +74,9 @@ impl<M: Members> Members for FailpointMembers<M> {
         credential: &Credential,
         request: VoteRequest<'_>,
     ) -> Result<(), Undone> {
-        self.failpoints.reach(When::Before, "move-vote").await?;
+        self.failpoints.hit(When::Before, "move-vote").await?;
         self.inner.move_vote(ip, credential, request).await?;
-        self.failpoints.reach(When::After, "move-vote").await?;
+        self.failpoints.hit(When::After, "move-vote").await?;
         Ok(())
     }
 
@@ -89,9 +87,9 @@ impl<M: Members> Members for FailpointMembers<M> {
         change: &Change,
     ) -> Result<(), Undone> {
         let call = "reconfigure-server";
-        self.failpoints.reach(When::Before, call).await?;
+        self.failpoints.hit(When::Before, call).await?;
         self.inner.reconfigure(ip, credential, change).await?;
-        self.failpoints.reach(When::After, call).await?;
+        self.failpoints.hit(When::After, call).await?;
         Ok(())
     }
 }

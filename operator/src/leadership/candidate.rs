@@ -13,8 +13,8 @@ pub(super) const LASTS: Duration = Duration::from_secs(15);
 /// How long after it sent its last successful renewal a holder works on.
 pub(super) const WORKS_FOR: Duration = Duration::from_secs(10);
 
-/// Pace of renewals, and of looks at a Lease that somebody else holds.
-pub(super) const PACE: Duration = Duration::from_secs(2);
+/// Interval of renewals, and of looks at a Lease that somebody else holds.
+pub(super) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What a Lease says.
 #[derive(Clone, Debug, PartialEq, Eq)]

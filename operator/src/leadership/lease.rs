@@ -10,7 +10,7 @@ use kube::Client;
 use kube::api::{Api, PostParams};
 use tokio::time::{sleep, timeout};
 
-use super::candidate::{Candidate, LASTS, PACE, Record, Turn, WORKS_FOR};
+use super::candidate::{Candidate, LASTS, RENEW_INTERVAL, Record, Turn, WORKS_FOR};
 use crate::ensemble::error::{Called, ReconcileError};
 
 /// Longest wait for one call: several fit into the time that a holder works on without an answer.
@@ -72,25 +72,25 @@ impl Leadership {
 
     /// Waits until this process holds the Lease.
     pub async fn acquired(&self) {
-        let mut told = false;
+        let mut reported = false;
         loop {
             self.try_once().await;
             if self.holds() {
                 tracing::info!(lease = %self.name, "this operator holds the Lease and is active");
                 return;
             }
-            if !told {
-                told = true;
+            if !reported {
+                reported = true;
                 tracing::info!(lease = %self.name, "another operator is active; waiting for the Lease");
             }
-            sleep(PACE).await;
+            sleep(RENEW_INTERVAL).await;
         }
     }
 
     /// Renews the Lease until it is lost.
     pub async fn lost(&self) {
         while self.holds() {
-            sleep(PACE).await;
+            sleep(RENEW_INTERVAL).await;
             self.try_once().await;
         }
         tracing::error!(lease = %self.name, "lost the Lease; stopping");

@@ -10,7 +10,7 @@ use kube::Client;
 use kube::api::Api;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::candidate::{PACE, Record};
+use super::candidate::{RENEW_INTERVAL, Record};
 use super::lease::read;
 
 /// Why no operator was seen to work.
@@ -81,7 +81,7 @@ pub async fn see_operator(
             if let Some(name) = witness.sees(found.as_ref().map(read)) {
                 return Ok(name);
             }
-            sleep(PACE).await;
+            sleep(RENEW_INTERVAL).await;
         }
     };
     match timeout_at(deadline, looks).await {

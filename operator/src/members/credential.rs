@@ -24,18 +24,18 @@ pub const KEY_LEN: usize = 32;
 
 /// The key that all passwords follow from, and the one before it.
 #[derive(Clone, PartialEq, Eq)]
-pub struct MasterKey {
+pub struct RootKey {
     key: [u8; KEY_LEN],
     previous: Option<[u8; KEY_LEN]>,
 }
 
-impl std::fmt::Debug for MasterKey {
+impl std::fmt::Debug for RootKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("MasterKey")
     }
 }
 
-impl MasterKey {
+impl RootKey {
     /// Takes random bytes for the key; `None` when there are not exactly [`KEY_LEN`] of them.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Some(Self {
@@ -144,20 +144,18 @@ mod tests {
 
     #[test]
     fn each_ensemble_has_a_password_of_its_own() {
-        let key = MasterKey::from_bytes(&[1; KEY_LEN]).unwrap();
-        let other = MasterKey::from_bytes(&[2; KEY_LEN]).unwrap();
+        let key = RootKey::from_bytes(&[1; KEY_LEN]).unwrap();
+        let other = RootKey::from_bytes(&[2; KEY_LEN]).unwrap();
         let a = key.credential("a");
         assert_eq!(a, key.credential("a"));
         assert_ne!(a, key.credential("b"));
         assert_ne!(a, other.credential("a"));
-        assert!(MasterKey::from_bytes(&[1; 31]).is_none());
+        assert!(RootKey::from_bytes(&[1; 31]).is_none());
     }
 
     #[test]
     fn digest_is_what_the_server_computes_from_the_header() {
-        let credential = MasterKey::from_bytes(&[1; KEY_LEN])
-            .unwrap()
-            .credential("a");
+        let credential = RootKey::from_bytes(&[1; KEY_LEN]).unwrap().credential("a");
         let headers = credential.headers();
         let [header] = headers.as_slice() else {
             panic!("{headers:?}");
@@ -174,7 +172,7 @@ mod tests {
 
     #[test]
     fn the_password_before_is_tried_when_the_new_one_is_refused() {
-        let [old, new] = [1, 2].map(|n| MasterKey::from_bytes(&[n; KEY_LEN]).unwrap());
+        let [old, new] = [1, 2].map(|n| RootKey::from_bytes(&[n; KEY_LEN]).unwrap());
         let credential = new.clone().after(&old).credential("a");
         assert_eq!(credential.digest(None), new.credential("a").digest(None));
         let [old, new] = [old, new].map(|key| key.credential("a").headers());

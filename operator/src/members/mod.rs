@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use self::http::{Question, exchange};
 
 pub use backup::{BACKUP_PORT, BackupReport};
-pub use credential::{Credential, KEY_LEN, MasterKey};
+pub use credential::{Credential, KEY_LEN, RootKey};
 pub use old::OldReport;
 pub use report::{
     ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration,
@@ -34,7 +34,7 @@ pub use report::{
 /// Admin port of every server: probes, metrics and status.
 pub const ADMIN_PORT: u16 = 8080;
 
-/// How long one server may take to tell its status: far above a round trip, below the pace of
+/// How long one server may take to tell its status: far above a round trip, below the interval of
 /// reconciling.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -102,8 +102,8 @@ pub struct Change {
 pub struct Beginning<'a> {
     /// Id of the ensemble.
     pub ensemble_id: &'a str,
-    /// The life of the process that was seen.
-    pub life: &'a str,
+    /// The instance id of the process that was seen.
+    pub instance_id: &'a str,
     /// Whether it begins with the data that was restored for it.
     pub restored: bool,
 }
@@ -125,7 +125,7 @@ pub struct VoteRequest<'a> {
     /// What to do.
     pub action: VoteAction,
     /// The instance id of the process that was seen.
-    pub life: &'a str,
+    pub instance_id: &'a str,
     /// Generation of the spec that asks for it.
     pub generation: i64,
 }
@@ -136,7 +136,7 @@ pub trait Members: Send + Sync + 'static {
     fn ask(&self, ip: IpAddr) -> impl Future<Output = Result<MemberReport, Silence>> + Send;
 
     /// Tells the empty server at `ip` that its ensemble begins now, so that it may vote; in this
-    /// life of its process only, for it may be another volume that is empty in the next one.
+    /// instance of its process only, for it may be another volume that is empty in the next one.
     fn form(
         &self,
         ip: IpAddr,
@@ -190,7 +190,7 @@ impl Members for HttpMembers {
     }
 
     async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
-        told(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
+        reported(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
     }
 
     async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
@@ -224,12 +224,12 @@ impl Beginning<'_> {
     fn path(&self) -> String {
         let Self {
             ensemble_id,
-            life,
+            instance_id,
             restored,
         } = self;
         // Servers of earlier versions refuse what they do not know.
         let restored = if *restored { "&restored=true" } else { "" };
-        format!("/v1/form?ensembleId={ensemble_id}&life={life}{restored}")
+        format!("/v1/form?ensembleId={ensemble_id}&life={instance_id}{restored}")
     }
 }
 
@@ -240,16 +240,16 @@ impl VoteRequest<'_> {
             VoteAction::Withdraw => "withdraw",
             VoteAction::Release => "release",
         };
-        let (life, generation) = (self.life, self.generation);
-        format!("/v1/migration?action={action}&life={life}&generation={generation}")
+        let (instance_id, generation) = (self.instance_id, self.generation);
+        format!("/v1/migration?action={action}&life={instance_id}&generation={generation}")
     }
 }
 
 async fn report_of(address: SocketAddr) -> Result<MemberReport, Silence> {
-    told(address, "/v1/status").await
+    reported(address, "/v1/status").await
 }
 
-async fn told<T: DeserializeOwned>(address: SocketAddr, path: &str) -> Result<T, Silence> {
+async fn reported<T: DeserializeOwned>(address: SocketAddr, path: &str) -> Result<T, Silence> {
     let (status, body) = exchange(address, Question::get(path, STATUS_WITHIN)).await?;
     if status != StatusCode::OK {
         return Err(Silence::Status(status));
@@ -351,11 +351,11 @@ mod tests {
     }
 
     #[test]
-    fn only_who_was_restored_is_told_of_that() {
+    fn only_who_was_restored_learns_of_that() {
         let path = |restored: bool| {
             let beginning = Beginning {
                 ensemble_id: "u",
-                life: "l",
+                instance_id: "l",
                 restored,
             };
             beginning.path()
@@ -382,7 +382,7 @@ mod tests {
 
     #[tokio::test]
     async fn deeds_carry_the_credential_and_refusals_their_words() {
-        let key = MasterKey::from_bytes(&[7; 32]).unwrap();
+        let key = RootKey::from_bytes(&[7; 32]).unwrap();
         let credential = key.credential("uid");
         let answer = concat!(
             "HTTP/1.1 409 Conflict\r\ncontent-length: 28\r\n\r\n",
@@ -457,7 +457,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_may_know_the_password_of_the_key_before() {
-        let [old, new] = [1, 2].map(|n| MasterKey::from_bytes(&[n; KEY_LEN]).unwrap());
+        let [old, new] = [1, 2].map(|n| RootKey::from_bytes(&[n; KEY_LEN]).unwrap());
         let both = new.clone().after(&old).credential("uid");
         let [old, new] = [old, new].map(|key| key.credential("uid"));
         for (known, shown, times, done) in [

@@ -40,8 +40,8 @@ pub struct MemberReport {
     /// Its own id.
     pub server_id: u8,
     /// A random text that each process of it has for itself.
-    #[serde(default)]
-    pub life: String,
+    #[serde(default, rename = "life")]
+    pub instance_id: String,
     /// What it does.
     pub role: ReportedRole,
     /// Whether it serves clients.

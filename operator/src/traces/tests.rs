@@ -27,7 +27,7 @@ fn client() -> Client {
     Client::new(server, "shop")
 }
 
-async fn told(fails: bool) -> Vec<Span> {
+async fn reported(fails: bool) -> Vec<Span> {
     let taker = TestCollector::start().await.unwrap();
     let at = format!("http://{}", taker.address()).parse().unwrap();
     let collector = Collector::new(at, None).unwrap();
@@ -62,7 +62,7 @@ fn named<'a>(spans: &'a [Span], name: &str) -> &'a Span {
 
 #[tokio::test]
 async fn a_reconcile_has_a_span_and_each_call_in_it_too() {
-    let spans = told(false).await;
+    let spans = reported(false).await;
     let whole = named(&spans, "reconcile");
     assert_eq!(whole.attributes["k8s.namespace.name"], "shop");
     assert_eq!(whole.attributes["quorate.ensemble"], "orders");
@@ -81,7 +81,7 @@ async fn a_reconcile_has_a_span_and_each_call_in_it_too() {
 
 #[tokio::test]
 async fn what_fails_says_so() {
-    let spans = told(true).await;
+    let spans = reported(true).await;
     assert_eq!(named(&spans, "reconcile").status, 2);
     let call = named(&spans, "get-pods");
     assert_eq!(call.status, 2);

@@ -54,7 +54,7 @@ pub(super) fn survey(looked: &Looked) -> Left {
     let voter = |id: &u8| {
         let pod = format!("{name}-voter-{}", id.saturating_sub(1));
         let data = match looked.answers.get(&pod) {
-            Some(Answer::Told(report)) => data(report),
+            Some(Answer::Summary(report)) => data(report),
             _ => Data::Silent,
         };
         Voter { pod, data }

@@ -16,7 +16,7 @@ use crate::text::clean;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// What it said.
-    Told(Box<Report>),
+    Summary(Box<Report>),
     /// Why it said nothing.
     Silent(String),
     /// The person may not ask it: what the operator noted has to do.
@@ -116,11 +116,12 @@ fn condition(condition: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Conditi
 
 /// The server that leads; of two that say so, one was cut off and has the older epoch.
 fn leader(looked: &Looked) -> Option<&Report> {
-    let told = looked.answers.values().filter_map(|answer| match answer {
-        Answer::Told(report) => Some(report.as_ref()),
+    let reported = looked.answers.values().filter_map(|answer| match answer {
+        Answer::Summary(report) => Some(report.as_ref()),
         Answer::Silent(_) | Answer::NotAsked => None,
     });
-    told.filter(|report| report.leads())
+    reported
+        .filter(|report| report.leads())
         .max_by_key(|report| report.epoch)
 }
 
@@ -190,34 +191,34 @@ fn member(
     let noted_zone = noted.and_then(|noted| noted.zone.clone());
     let observer = named.zone.is_some();
     let answer = looked.answers.get(&name);
-    let told = match answer {
-        Some(Answer::Told(report)) => Some(report.as_ref()),
+    let reported = match answer {
+        Some(Answer::Summary(report)) => Some(report.as_ref()),
         _ => None,
     };
     let silence = match answer {
         Some(Answer::Silent(why)) => Some(clean(why)),
         _ => None,
     };
-    let role = match (told, answer) {
+    let role = match (reported, answer) {
         (Some(report), _) => role(report, observer, leader),
         (None, Some(Answer::NotAsked)) => noted_role(noted, observer && pods::is_ready(pod)),
         (None, _) => Role::Away,
     };
     Member {
         has_pod: true,
-        id: named.id.or(told.map(|report| report.server_id)),
+        id: named.id.or(reported.map(|report| report.server_id)),
         observer,
         votes: named.id.is_some_and(|id| votes.contains(&id)),
         zone: zone.or(named.zone).or(noted_zone),
         node,
         role,
-        zxid: told.map(|report| clean(&report.zxid_applied)),
-        lag: told.and_then(|report| lag(report, leader?)),
+        zxid: reported.map(|report| clean(&report.zxid_applied)),
+        lag: reported.and_then(|report| lag(report, leader?)),
         ready: pods::is_ready(pod),
         restarts: pods::restarts(pod),
-        version: told.map(|report| clean(&report.version)),
+        version: reported.map(|report| clean(&report.version)),
         trouble: pods::trouble(pod)
-            .or_else(|| told.and_then(history))
+            .or_else(|| reported.and_then(history))
             .or(silence),
         pod: name,
     }

@@ -46,7 +46,8 @@ pub(crate) fn healthy() -> MadeUp {
         }));
         made.pods
             .insert(pod.clone(), running(&pod, &format!("node-{id}")));
-        made.answers.insert(pod, Answer::Told(Box::new(report(id))));
+        made.answers
+            .insert(pod, Answer::Summary(Box::new(report(id))));
     }
     made.condition("Ready", "True", "Serving", "all 3 voters serve")
         .condition(
@@ -130,7 +131,7 @@ impl MadeUp {
         });
         for ordinal in 0..2_u8 {
             let pod = format!("orders-observer-a-{ordinal}");
-            let told = Report {
+            let reported = Report {
                 server_id: 64 + ordinal,
                 role: "observer".into(),
                 serving: ordinal == 0,
@@ -145,7 +146,8 @@ impl MadeUp {
                 ..report(1)
             };
             self.pods.insert(pod.clone(), running(&pod, "node-1"));
-            self.answers.insert(pod, Answer::Told(Box::new(told)));
+            self.answers
+                .insert(pod, Answer::Summary(Box::new(reported)));
         }
         self
     }
@@ -204,7 +206,7 @@ impl MadeUp {
         let pod = format!("orders-voter-{}", id - 1);
         let mut said = report(id);
         change(&mut said);
-        self.answers.insert(pod, Answer::Told(Box::new(said)));
+        self.answers.insert(pod, Answer::Summary(Box::new(said)));
         self
     }
 

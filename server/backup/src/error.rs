@@ -23,7 +23,7 @@ pub enum BackupError {
     /// The store refused, or did not answer.
     #[error("{url}: {}{}", without_xml(&source.to_string()), remedy(source))]
     Store {
-        /// Which.
+        /// Address of the store.
         url: String,
         /// As it says it.
         source: object_store::Error,
@@ -84,15 +84,15 @@ pub enum BackupError {
         "{url} is in use by another agent, {other}; only one may write to a folder: stop that one, or use another folder"
     )]
     OtherAgent {
-        /// Where.
+        /// Address of the backup.
         url: String,
-        /// Who.
+        /// Name of the other one.
         other: String,
     },
     /// The files are not of this ensemble.
     #[error("{url} has the backup of another ensemble ({why}); use another folder")]
     OtherEnsemble {
-        /// Where.
+        /// Address of the backup.
         url: String,
         /// How that is known.
         why: String,
@@ -103,7 +103,7 @@ pub enum BackupError {
          behind and catches up, or {url} has the backup of another ensemble, which needs another folder"
     )]
     Behind {
-        /// Where.
+        /// Address of the backup.
         url: String,
         /// Last in the backup.
         archived: Zxid,
@@ -153,7 +153,7 @@ pub enum BackupError {
         "the state at {zxid} has the digest {found:#x}, and the log says {expected:#x}: the backup is damaged"
     )]
     Digest {
-        /// Where.
+        /// The transaction at which it was found.
         zxid: Zxid,
         /// In the log.
         expected: u64,
@@ -166,7 +166,7 @@ pub enum BackupError {
     /// A file here.
     #[error("{}: {source}", path.display())]
     File {
-        /// Which.
+        /// Path of the file or directory.
         path: PathBuf,
         /// As the system says it.
         source: io::Error,

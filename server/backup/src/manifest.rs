@@ -78,7 +78,7 @@ pub struct Proof {
     /// Up to here.
     #[serde(with = "hex")]
     pub zxid: Zxid,
-    /// When.
+    /// Time of it.
     pub at: Timestamp,
 }
 

@@ -20,7 +20,7 @@ const OF_COMMITS: [&str; 2] = ["logs/HEAD", "HEAD"];
 pub fn built_at(_: TokenStream) -> TokenStream {
     let variable = std::env::var(VARIABLE).ok();
     let here = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| ".".into());
-    let code = match told(variable.as_deref()) {
+    let code = match reported(variable.as_deref()) {
         Ok(Some(seconds)) => expression(Some(seconds), None),
         Ok(None) => expression(committed_at(Path::new(&here)), watched(Path::new(&here))),
         Err(why) => format!("::core::compile_error!({why:?})"),
@@ -29,7 +29,7 @@ pub fn built_at(_: TokenStream) -> TokenStream {
 }
 
 /// What the variable says; empty is as good as none.
-fn told(variable: Option<&str>) -> Result<Option<i64>, String> {
+fn reported(variable: Option<&str>) -> Result<Option<i64>, String> {
     let text = variable.unwrap_or_default().trim();
     if text.is_empty() {
         return Ok(None);
@@ -77,11 +77,11 @@ mod tests {
 
     #[test]
     fn the_variable_comes_first_and_is_a_number() {
-        assert_eq!(told(None), Ok(None));
-        assert_eq!(told(Some("")), Ok(None));
-        assert_eq!(told(Some("1795341206\n")), Ok(Some(1_795_341_206)));
+        assert_eq!(reported(None), Ok(None));
+        assert_eq!(reported(Some("")), Ok(None));
+        assert_eq!(reported(Some("1795341206\n")), Ok(Some(1_795_341_206)));
         for wrong in ["yesterday", "-1", "1.5"] {
-            let why = told(Some(wrong)).unwrap_err();
+            let why = reported(Some(wrong)).unwrap_err();
             assert!(why.contains("SOURCE_DATE_EPOCH") && why.contains("seconds"));
         }
     }

@@ -16,7 +16,7 @@ use crate::request::auth;
 pub enum Audited {
     /// A client asked for a write.
     Write {
-        /// Who.
+        /// The client that asked.
         who: Asker,
         /// The operation.
         op: OpCode,
@@ -38,7 +38,7 @@ pub enum Audited {
     EphemeralGone {
         /// Whose.
         session: SessionId,
-        /// What.
+        /// Path of the node.
         path: String,
     },
 }

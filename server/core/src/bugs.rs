@@ -82,17 +82,17 @@ bugs! {
     reconfig_commits_without_new_quorum;
     /// Takes the config in the file of a joiner for that of the ensemble (ZOOKEEPER-1783).
     adopts_config_of_joiner;
-    /// Passes on the lead to a server that does not have everything yet, or before all is committed.
-    hands_over_too_early;
-    /// Goes on proposing while the lead is being passed on.
-    proposes_while_handing_over;
-    /// Goes on leading after the lead was passed on.
-    leads_on_after_handing_over;
+    /// Transfers the leadership to a server that does not have everything yet, or before all is committed.
+    transfers_too_early;
+    /// Goes on proposing while the leadership is being transferred.
+    proposes_during_transfer;
+    /// Goes on leading after the leadership was transferred.
+    leads_after_transfer;
     /// Lets the successor lead in the epoch of the leader before it.
     successor_keeps_epoch;
-    /// Forgets what was held for a hand-over that fails.
-    failed_hand_over_drops_requests;
-    /// Takes a follower for behind that was brought level after the last write: the lead is not passed on to it.
+    /// Forgets what was held for a leadership transfer that fails.
+    failed_transfer_drops_requests;
+    /// Takes a follower for behind that was synchronized after the last write: the leadership is not transferred to it.
     synced_followers_not_counted;
     /// Takes the time in which this process stood still for the silence of others.
     own_pause_is_silence;

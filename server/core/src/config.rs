@@ -52,8 +52,8 @@ pub struct PeerConfig {
     pub roll_over_at: u32,
     /// `observerMasterPort` is set: followers serve observers, and observers follow followers.
     pub observer_masters: bool,
-    /// Whether to take part in passing on the lead without an election.
-    pub hand_over: bool,
+    /// Whether to take part in transferring the leadership without an election.
+    pub transfer: bool,
     /// What clients may leave here while there is no leader.
     pub hold: HoldSettings,
     /// What they may leave here at any time.
@@ -177,7 +177,7 @@ pub struct NodeKinds {
     pub extended_types: bool,
     /// `znode.container.checkIntervalMs`.
     pub container_check_interval_ms: u64,
-    /// `znode.container.maxPerMinute`: pace of deleting containers and TTL nodes.
+    /// `znode.container.maxPerMinute`: rate of deleting containers and TTL nodes.
     pub containers_per_minute_max: u64,
     /// `znode.container.maxNeverUsedIntervalMs`; `None`: a container without a child ever is kept.
     pub container_never_used_max_ms: Option<u64>,

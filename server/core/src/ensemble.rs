@@ -144,7 +144,7 @@ impl Ensemble {
     }
 
     /// Whether a config that is proposed gives somebody a vote.
-    pub(crate) fn has_newcomers(&self) -> bool {
+    pub(crate) fn has_joining_voters(&self) -> bool {
         let mut voters = self.proposed.iter().flat_map(|c| &c.voters);
         voters.any(|sid| !self.committed.voters.contains(sid))
     }

@@ -18,7 +18,7 @@ const INTERVAL_MAX_MS: u64 = 200;
 /// Intervals of another server's heartbeats that are waited for at least, whatever the time-out here is.
 const MISSED_MIN: u64 = 5;
 
-/// Time between heartbeats, ms; also the pace at which a server without any wakes up.
+/// Time between heartbeats, ms; also the interval at which a server without any wakes up.
 fn interval_ms(timeout_ms: u64) -> u64 {
     match timeout_ms {
         0 => INTERVAL_MAX_MS,

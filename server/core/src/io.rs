@@ -66,7 +66,7 @@ pub enum Input {
     Notification {
         /// Who sent it.
         from: Sid,
-        /// What.
+        /// The vote, with its round and state.
         notification: Notification,
     },
     /// A learner connected to our quorum port.
@@ -78,7 +78,7 @@ pub enum Input {
     LearnerPacket {
         /// Over which connection.
         link: LinkId,
-        /// What.
+        /// The packet of the quorum protocol.
         packet: Packet,
     },
     /// Answer to [`Output::DialLeader`]: connected.
@@ -90,7 +90,7 @@ pub enum Input {
     LeaderPacket {
         /// Over which connection.
         link: LinkId,
-        /// What.
+        /// The packet of the quorum protocol.
         packet: Packet,
     },
     /// The leader sent SNAP and its whole stream with a good signature.
@@ -109,7 +109,7 @@ pub enum Input {
     },
     /// A quorum connection ended or could not be made; not given after [`Output::CloseLink`].
     LinkClosed {
-        /// Which.
+        /// The quorum connection.
         link: LinkId,
     },
     /// A client's first frame.
@@ -129,17 +129,17 @@ pub enum Input {
     ClientFrame {
         /// Whose.
         conn: ConnId,
-        /// What.
+        /// The decoded frame.
         frame: ClientFrame,
     },
-    /// The lead is to be passed on, if this server has it: answered by one of the events
-    /// `HandedOver`, `HandOverFailed` and `HandOverRefused`.
-    HandOver {
+    /// The leadership is to be transferred, if this server has it: answered by one of the events
+    /// `Transferred`, `TransferFailed` and `TransferRefused`.
+    Transfer {
         /// To this voter; `None`: to whichever has most.
         to: Option<Sid>,
         /// Given up after this time, ms.
         patience_ms: u64,
-        /// Why.
+        /// What caused the election.
         cause: ElectionCause,
     },
     /// Somebody vouches that this server's empty directory never held anything, so that an ensemble can
@@ -153,7 +153,7 @@ pub enum Input {
     Credentials(Box<Credentials>),
     /// A client connection ended; not given after [`Output::CloseClient`].
     ClientClosed {
-        /// Which.
+        /// The client connection.
         conn: ConnId,
     },
 }
@@ -318,14 +318,14 @@ pub enum Output {
     Disk {
         /// Its number.
         seq: DiskSeq,
-        /// What.
+        /// The operation for the disk.
         op: DiskOp,
     },
     /// Send a message on the election port; only the newest unsent one per receiver matters.
     Notify {
         /// To whom.
         to: Sid,
-        /// What.
+        /// The vote, with its round and state.
         notification: Notification,
     },
     /// These are the configs from here on: where the others are, and where this server listens.
@@ -355,7 +355,7 @@ pub enum Output {
     ToLink {
         /// Over which connection.
         link: LinkId,
-        /// What.
+        /// The packet of the quorum protocol.
         packet: Packet,
     },
     /// Send SNAP, a snapshot of this state and the signature.
@@ -367,7 +367,7 @@ pub enum Output {
     },
     /// Close a quorum connection after what was sent before.
     CloseLink {
-        /// Which.
+        /// The quorum connection.
         link: LinkId,
         /// For the log.
         why: String,
@@ -381,7 +381,7 @@ pub enum Output {
     },
     /// Close a client connection after what was sent before.
     CloseClient {
-        /// Which.
+        /// The client connection.
         conn: ConnId,
         /// For the log.
         why: &'static str,

@@ -46,7 +46,7 @@ pub use config::{
     AuthSettings, Credentials, DigestAlgorithm, HistoryLimits, HoldSettings, NodeKinds, PeerConfig,
     ReconfigSettings, Secret, SessionKinds,
 };
-pub use db::{Database, Recovery, RecoveryBuilder, SnapshotPieces, Trust};
+pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotPieces};
 pub use io::{
     ClientFrame, Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, NONCE_LEN, Output,
     Outputs, SESSION_ENDED,

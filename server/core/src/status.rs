@@ -8,7 +8,7 @@ use zk_wire::membership::Membership;
 use zk_wire::{Epoch, Round, SessionId, Sid, Zxid};
 
 use crate::audit::Audited;
-use crate::db::Trust;
+use crate::db::HistoryState;
 use crate::io::Configs;
 use crate::time::Mono;
 
@@ -19,7 +19,7 @@ pub enum Phase {
     Election,
     /// Agreeing on an epoch.
     Discovery,
-    /// Bringing histories level.
+    /// Synchronizing histories.
     Synchronization,
     /// Serving.
     Broadcast,
@@ -41,7 +41,7 @@ impl Phase {
 /// A learner as its leader sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LearnerStatus {
-    /// Who.
+    /// Id of the server.
     pub sid: Sid,
     /// Whether its acknowledgements count.
     pub voter: bool,
@@ -64,7 +64,7 @@ pub struct LearnerStatus {
 }
 
 impl LearnerStatus {
-    /// The age of the oldest that it is not known to have, ms; 0 when it is level.
+    /// The age of the oldest that it is not known to have, ms; 0 when it is in sync.
     #[must_use]
     pub fn lag_ms(&self, now: Mono) -> u64 {
         let age = self.waits_since.map_or(0, |at| now.since(at).as_millis());
@@ -90,7 +90,7 @@ pub struct VoteStatus {
 /// A voter in an election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VoterStatus {
-    /// Who.
+    /// Id of the server.
     pub sid: Sid,
     /// Whether it is this server.
     pub here: bool,
@@ -136,7 +136,7 @@ pub struct Synchronization {
     pub bytes: u64,
 }
 
-/// How a learner is brought level.
+/// How a learner is synchronized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncKind {
     /// By what it lacks, or by cutting what it has too much.
@@ -163,7 +163,7 @@ pub struct Status {
     /// Whether its voice counts in elections; not while its history may be incomplete.
     pub has_vote: bool,
     /// Whether it has all that it ever acknowledged.
-    pub history: Trust,
+    pub history: HistoryState,
     /// Whether it is in no config that is in force: it follows without a vote.
     pub joining: bool,
     /// The leader that is followed, or that this is.
@@ -303,8 +303,8 @@ pub enum ElectionCause {
     LeaderLost,
     /// It led, and lost its followers.
     QuorumLost,
-    /// The lead was passed on.
-    HandOver,
+    /// The leadership was transferred.
+    Transfer,
     /// The zxids of an epoch were used up.
     RollOver,
     /// A change of the membership.
@@ -317,7 +317,7 @@ impl ElectionCause {
         Self::Start,
         Self::LeaderLost,
         Self::QuorumLost,
-        Self::HandOver,
+        Self::Transfer,
         Self::RollOver,
         Self::Reconfig,
     ];
@@ -329,7 +329,7 @@ impl ElectionCause {
             Self::Start => "start",
             Self::LeaderLost => "leader_lost",
             Self::QuorumLost => "quorum_lost",
-            Self::HandOver => "hand_over",
+            Self::Transfer => "hand_over",
             Self::RollOver => "roll_over",
             Self::Reconfig => "reconfig",
         }
@@ -356,7 +356,7 @@ pub enum PeerEvent {
         took_ms: u64,
         /// Why there was one.
         cause: ElectionCause,
-        /// The votes; `None`: the lead was passed on without any.
+        /// The votes; `None`: the leadership was transferred without any.
         election: Option<Box<ElectionStatus>>,
     },
     /// Nobody is elected yet: said at intervals that grow.
@@ -368,28 +368,28 @@ pub enum PeerEvent {
     },
     /// A role ended.
     RoleLost {
-        /// Which.
+        /// State of the server in that role.
         state: ServerState,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A learner was brought level.
+    /// A learner was synchronized.
     Synchronized {
         /// Whom.
         sid: Sid,
-        /// How.
+        /// How it was synchronized.
         sync: Synchronization,
     },
-    /// So many learners are being brought level in this way: said when one begins, and when one is.
+    /// So many learners are being synchronized in this way: said when one begins, and when one is.
     SyncsUnderWay {
-        /// How.
+        /// DIFF, TRUNC or SNAP.
         kind: SyncKind,
         /// Learners.
         count: u64,
     },
     /// An event was sent to those who watch for it.
     WatchesFired {
-        /// Which.
+        /// Type of the event.
         kind: EventKind,
         /// Connections that are told.
         count: u64,
@@ -410,7 +410,7 @@ pub enum PeerEvent {
     },
     /// The node of a namespace itself was deleted.
     NamespaceGone {
-        /// Which.
+        /// Name of the namespace.
         namespace: Arc<str>,
     },
     /// As leader: a write was refused for a hard quota.
@@ -442,34 +442,34 @@ pub enum PeerEvent {
     },
     /// A session timed out.
     SessionExpired {
-        /// Which.
+        /// Id of the session.
         session: SessionId,
     },
     /// A session that only this server knew timed out.
     LocalSessionExpired {
-        /// Which.
+        /// Id of the session.
         session: SessionId,
     },
-    /// This leader passed on the lead.
-    HandedOver {
+    /// This leader transferred the leadership.
+    Transferred {
         /// To whom.
         to: Sid,
     },
-    /// A hand-over did not come to be; the leader is the same.
-    HandOverFailed {
-        /// Why.
+    /// A leadership transfer did not come to be; the leader is the same.
+    TransferFailed {
+        /// The reason.
         why: &'static str,
     },
-    /// A hand-over that was asked for cannot be.
-    HandOverRefused {
-        /// Why.
+    /// A leadership transfer that was asked for cannot be.
+    TransferRefused {
+        /// The reason.
         why: String,
     },
     /// The empty directory of this server is vouched for, durably: its vote counts.
     Formed,
     /// This server's directory cannot be vouched for.
     FormRefused {
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A quorum follows the leader without this server, which is about to stop.
@@ -481,7 +481,7 @@ pub enum PeerEvent {
     },
     /// A connection that was held without a leader closed.
     HoldEnded {
-        /// Why.
+        /// The reason.
         why: HoldEnd,
     },
     /// A connection that was held goes on under the next leader.
@@ -502,7 +502,7 @@ pub enum PeerEvent {
     },
     /// The tree is not what the leader said it would be after this transaction.
     DigestMismatch {
-        /// Which.
+        /// The transaction.
         zxid: Zxid,
         /// Leader's.
         expected: u64,
@@ -530,7 +530,7 @@ pub enum PeerEvent {
     Audited(Box<Audited>),
     /// A transaction was applied.
     Applied {
-        /// Which.
+        /// The transaction.
         zxid: Zxid,
         /// Digest of the tree after it.
         digest: u64,

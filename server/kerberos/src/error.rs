@@ -19,7 +19,7 @@ pub enum Refused {
          (aes256-cts-hmac-sha1-96)", Enctype::name_of(*number)
     )]
     Enctype {
-        /// What.
+        /// Name of the field.
         what: &'static str,
         /// By the number of the encryption type.
         number: i32,

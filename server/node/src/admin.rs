@@ -1,6 +1,7 @@
 //! The admin port: probes, metrics and the status that the operator reads.
 
 mod access;
+mod audit;
 mod commands;
 mod election;
 mod failure;
@@ -17,7 +18,6 @@ mod reconfig;
 mod restore;
 mod routes;
 mod sites;
-mod told;
 mod transfer;
 mod way;
 
@@ -58,7 +58,8 @@ pub struct StatusPage {
     /// 0 in standalone mode.
     pub server_id: i64,
     /// Random text of this process: another one means that it has started again.
-    pub life: String,
+    #[serde(rename = "life")]
+    pub instance_id: String,
     /// `quorate.ensembleId`.
     pub ensemble_id: Option<String>,
     /// looking, leader, follower, observer or standalone.
@@ -120,7 +121,8 @@ struct ReadingPage {
     /// Why there is no more.
     error: String,
     version: &'static str,
-    life: String,
+    #[serde(rename = "life")]
+    instance_id: String,
     ensemble_id: Option<String>,
     /// Nodes so far.
     nodes_read: u64,
@@ -317,7 +319,7 @@ async fn status(State(monitor): State<Arc<Monitor>>) -> Response {
     let page = ReadingPage {
         error,
         version: env!("CARGO_PKG_VERSION"),
-        life: monitor.life.clone(),
+        instance_id: monitor.instance_id.clone(),
         ensemble_id: monitor.settings.ensemble_id.clone(),
         nodes_read,
         txns_read,
@@ -355,7 +357,7 @@ fn status_page(monitor: &Monitor) -> StatusPage {
     StatusPage {
         version: env!("CARGO_PKG_VERSION").into(),
         server_id,
-        life: monitor.life.clone(),
+        instance_id: monitor.instance_id.clone(),
         ensemble_id: monitor.settings.ensemble_id.clone(),
         role: role_name(monitor).into(),
         phase: s.phase.name().into(),

@@ -67,7 +67,7 @@ pub struct Asked {
     pub ip: IpAddr,
     /// Who, as they say or have proven.
     pub user: Option<String>,
-    /// What.
+    /// Name of the operation.
     pub operation: &'static str,
     /// How they said who they are.
     pub scheme: Option<String>,

@@ -6,12 +6,12 @@ mod connection_rate;
 mod ending;
 mod four_letter;
 mod frames;
-mod gate;
 mod greeting;
 mod in_process;
 mod large;
 mod listener;
 mod places;
+mod request_throttle;
 mod stats;
 mod superuser;
 mod znode;
@@ -22,11 +22,11 @@ pub(crate) use ending::tell_closed;
 pub(crate) use four_letter::{
     NOT_SERVING, by_path, conf_port, directory_sizes, environment, version,
 };
-pub use gate::{Gate, Room};
 pub use greeting::Speaks;
 pub use in_process::{InProcessError, change_members};
 pub use large::LongRequests;
 pub use listener::{ClientPort, run};
+pub use request_throttle::{RequestThrottle, Room};
 pub use stats::{ConnPicture, ConnStats};
 pub(crate) use superuser::{CallError, Superuser};
 pub use znode::{Hidden, Znode, ZnodeError, read_znode};

@@ -6,9 +6,9 @@
 //! clients, and the storage thread leaves its reports where the driver finds them.
 
 mod open;
-mod paced;
 mod reading;
 mod restored;
+mod throttled;
 mod timed;
 mod worker;
 

@@ -95,13 +95,13 @@ impl Guests {
         Some(guest)
     }
 
-    /// Takes the place of one guest for a newcomer; `None`: nobody is in.
-    fn make_room(&mut self, newcomer: IpAddr) -> Option<Arc<Guest>> {
+    /// Takes the place of one guest for a joining voter; `None`: nobody is in.
+    fn make_room(&mut self, new_client: IpAddr) -> Option<Arc<Guest>> {
         let addresses = self.inside.iter().filter_map(|(ip, same)| {
             let heard = same
                 .iter()
                 .map(|(number, guest)| (guest.heard_ms.load(Relaxed), *number));
-            let places = same.len() + usize::from(*ip == newcomer);
+            let places = same.len() + usize::from(*ip == new_client);
             Some((places, Reverse(heard.min()?), *ip))
         });
         let (_, Reverse((_, number)), ip) = addresses.max()?;
@@ -219,12 +219,12 @@ impl Door {
         Descriptors::of_process().suffice(self.whose, stream)
     }
 
-    /// Counts and logs that `newcomer` came when descriptors were short, or that `lost` has lost a place to it.
-    fn tell(&self, is_short: bool, lost: Option<IpAddr>, newcomer: IpAddr) {
+    /// Counts and logs that `new_client` came when descriptors were short, or that `lost` has lost a place to it.
+    fn tell(&self, is_short: bool, lost: Option<IpAddr>, new_client: IpAddr) {
         let name = self.name;
         if is_short {
             self.reached.count(Limit::Descriptors);
-            let closed = lost.unwrap_or(newcomer);
+            let closed = lost.unwrap_or(new_client);
             let line = format_args!(
                 "{name}: file descriptors are running out; closed a connection from {closed}; raise the limit \
                  of open files (ulimit -n)"
@@ -292,10 +292,10 @@ mod tests {
         let many: Vec<_> = (1..=6).map(|at_ms| guests.enter(ip(1), at_ms)).collect();
         many[0].1.heard_ms.store(10, Relaxed);
         // Others come, and so does the same one again.
-        for newcomer in [3, 1, 4] {
-            let loses = guests.make_room(ip(newcomer)).unwrap();
+        for new_client in [3, 1, 4] {
+            let loses = guests.make_room(ip(new_client)).unwrap();
             assert_eq!(loses.ip, ip(1));
-            guests.enter(ip(newcomer), 20);
+            guests.enter(ip(new_client), 20);
         }
         assert_eq!(guests.len, 7);
         assert!(guests.leave(ip(2), probe).is_some());

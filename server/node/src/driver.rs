@@ -202,7 +202,7 @@ impl Run {
                     | Input::TruncateImpossible { .. }
                     | Input::Notification { .. }
                     | Input::LearnerConnected { .. }
-                    | Input::HandOver { .. }
+                    | Input::Transfer { .. }
                     | Input::Leave
                     | Input::Form
                     | Input::Credentials(_)

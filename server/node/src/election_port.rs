@@ -18,7 +18,7 @@
 mod accept;
 mod dial;
 mod link;
-mod slot;
+mod peer_link;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -41,7 +41,7 @@ use crate::peer_auth::PeerAuth;
 use crate::tls::PeerSecurity;
 
 pub use accept::{BindFailed, run};
-use slot::Slot;
+use peer_link::PeerLink;
 
 /// Servers that are in no configuration and may be heard at the same time.
 const STRANGERS_MAX: usize = 32;
@@ -94,8 +94,8 @@ pub struct ElectionPort {
 #[derive(Debug)]
 struct Known {
     own: Vec<HostPort>,
-    members: BTreeMap<Sid, Arc<Slot>>,
-    strangers: BTreeMap<Sid, Arc<Slot>>,
+    members: BTreeMap<Sid, Arc<PeerLink>>,
+    strangers: BTreeMap<Sid, Arc<PeerLink>>,
 }
 
 impl ElectionPort {
@@ -142,69 +142,75 @@ impl ElectionPort {
         }
         let mut before = std::mem::take(&mut known.members);
         for (sid, places) in addresses.others {
-            let slot = before.remove(&sid).or_else(|| known.strangers.remove(&sid));
-            let same = slot.clone().filter(|slot| slot.configured == places);
-            if let Some(moved) = slot.filter(|_| same.is_none()) {
+            let peer_link = before.remove(&sid).or_else(|| known.strangers.remove(&sid));
+            let same = peer_link
+                .clone()
+                .filter(|peer_link| peer_link.configured == places);
+            if let Some(moved) = peer_link.filter(|_| same.is_none()) {
                 moved.retire();
             }
-            let slot = same.unwrap_or_else(|| Arc::new(Slot::new(sid, places)));
-            known.members.insert(sid, slot);
+            let peer_link = same.unwrap_or_else(|| Arc::new(PeerLink::new(sid, places)));
+            known.members.insert(sid, peer_link);
         }
         before.values().for_each(|gone| gone.retire());
     }
 
-    fn slot(&self, sid: Sid) -> Option<Arc<Slot>> {
+    fn peer_link(&self, sid: Sid) -> Option<Arc<PeerLink>> {
         let known = self.known();
-        let slot = known.members.get(&sid);
-        slot.or_else(|| known.strangers.get(&sid)).cloned()
+        let peer_link = known.members.get(&sid);
+        peer_link.or_else(|| known.strangers.get(&sid)).cloned()
     }
 
     /// The place of a server that introduced itself; `None`: a stranger that cannot be dialed back, or
     /// one too many.
-    fn greeted(&self, hello: &InitialMessage) -> Option<Arc<Slot>> {
+    fn greeted(&self, hello: &InitialMessage) -> Option<Arc<PeerLink>> {
         let mut known = self.known();
         let said = said_addresses(hello);
-        if let Some(slot) = known.members.get(&hello.sid) {
-            slot.said(said);
-            return Some(slot.clone());
+        if let Some(peer_link) = known.members.get(&hello.sid) {
+            peer_link.said(said);
+            return Some(peer_link.clone());
         }
         if said.is_empty() {
             return None;
         }
-        if let Some(slot) = known.strangers.get(&hello.sid) {
-            if slot.configured == said {
-                return Some(slot.clone());
+        if let Some(peer_link) = known.strangers.get(&hello.sid) {
+            if peer_link.configured == said {
+                return Some(peer_link.clone());
             }
-            slot.retire();
+            peer_link.retire();
             known.strangers.remove(&hello.sid);
         }
         if known.strangers.len() >= STRANGERS_MAX {
-            known.strangers.retain(|_, slot| slot.is_connected());
+            known
+                .strangers
+                .retain(|_, peer_link| peer_link.is_connected());
         }
         if known.strangers.len() >= STRANGERS_MAX {
             return None;
         }
-        let slot = Arc::new(Slot::new(hello.sid, said));
-        known.strangers.insert(hello.sid, slot.clone());
-        Some(slot)
+        let peer_link = Arc::new(PeerLink::new(hello.sid, said));
+        known.strangers.insert(hello.sid, peer_link.clone());
+        Some(peer_link)
     }
 
     /// Sends a message to `to`, now or when there is a connection; replaces an unsent one.
     pub fn notify(self: &Arc<Self>, to: Sid, notification: &Notification) {
-        if let Some(slot) = self.slot(to)
-            && slot.put(notification.encode())
+        if let Some(peer_link) = self.peer_link(to)
+            && peer_link.put(notification.encode())
         {
-            self.dial(&slot);
+            self.dial(&peer_link);
         }
     }
 
     /// Begins to dial unless a dial is under way or there is a connection.
-    fn dial(self: &Arc<Self>, slot: &Arc<Slot>) {
+    fn dial(self: &Arc<Self>, peer_link: &Arc<PeerLink>) {
         // A stranger is only answered, and one with a larger id connects again when it asks again. By then another
         // server may be at its address, whose connection each attempt would end.
-        let comes_by_itself = slot.sid > self.sid && self.known().strangers.contains_key(&slot.sid);
-        if !comes_by_itself && slot.begin_dial() {
-            self.runtime.spawn(dial::run(self.clone(), slot.clone()));
+        let comes_by_itself =
+            peer_link.sid > self.sid && self.known().strangers.contains_key(&peer_link.sid);
+        if !comes_by_itself && peer_link.begin_dial() {
+            self.runtime
+                .spawn(dial::run(self.clone(), peer_link.clone()));
         }
     }
 

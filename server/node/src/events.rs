@@ -114,12 +114,12 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 format_args!("the limit of {what} is reached: a client is refused"),
             );
         }
-        PeerEvent::HandedOver { to } => {
-            metrics.hand_overs.inc();
+        PeerEvent::Transferred { to } => {
+            metrics.transfers.inc();
             info!("leadership transferred to server {to}");
         }
-        PeerEvent::HandOverFailed { why } => {
-            metrics.hand_overs_failed.inc();
+        PeerEvent::TransferFailed { why } => {
+            metrics.transfers_failed.inc();
             warn!("leadership transfer failed: {why}; this server stays the leader");
         }
         PeerEvent::MayLeave => info!("a quorum follows the new leader without this server"),
@@ -131,7 +131,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             "this server may not vote with its data directory to \
                                                  bootstrap an ensemble: {why}"
         ),
-        PeerEvent::HandOverRefused { why } => warn!("leadership transfer refused: {why}"),
+        PeerEvent::TransferRefused { why } => warn!("leadership transfer refused: {why}"),
         PeerEvent::ReadOnly { serving: true } => {
             tracing::warn!(
                 "no leader: this server serves reads to clients that accept a read-only server"

@@ -23,7 +23,7 @@ pub(crate) struct Flow {
     serves_as: Option<ServerState>,
     /// As leader: what was proposed and is not committed, and when. As much as the core has of it.
     proposed: VecDeque<(Zxid, Duration)>,
-    /// As learner: when it began to be brought level.
+    /// As learner: when it began to be synchronized.
     sync_began: Option<Duration>,
     steps: Steps,
 }
@@ -199,13 +199,13 @@ impl Flow {
                 SyncKind::Diff => m.stages.inflight_diff.observe(*count),
             },
             PeerEvent::WatchesFired { kind, count } => {
-                let told = match kind {
+                let reported = match kind {
                     EventKind::NodeCreated => &m.stages.node_created,
                     EventKind::NodeDeleted => &m.stages.node_deleted,
                     EventKind::NodeDataChanged => &m.stages.node_changed,
                     EventKind::NodeChildrenChanged => &m.stages.node_children,
                 };
-                told.observe(*count);
+                reported.observe(*count);
             }
             PeerEvent::ChangesProposed { count } => m.processors.changes_proposed.add(*count),
             PeerEvent::ChangesApplied { count } => m.processors.changes_applied.add(*count),

@@ -53,7 +53,7 @@ impl<T: Clone> Ring<T> {
     }
 }
 
-/// An election that this server took part in, or a lead that was passed on.
+/// An election that this server took part in, or a leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Election {
@@ -65,7 +65,7 @@ pub struct Election {
     pub cause: &'static str,
     /// How long this server looked for a leader, ms.
     pub took_ms: u64,
-    /// The round in which it was decided; `None`: the lead was passed on without votes.
+    /// The round in which it was decided; `None`: the leadership was transferred without votes.
     pub round: Option<i64>,
     /// What each voter said last.
     pub voters: Vec<VoterPage>,

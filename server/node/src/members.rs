@@ -100,7 +100,7 @@ pub fn quorum_addresses(configs: &Configs, sid: Sid) -> Vec<HostPort> {
 
 /// Where an observer may follow a follower; nowhere if server `sid` is no observer.
 #[must_use]
-pub fn master_addresses(configs: &Configs, sid: Sid, port: u16) -> Vec<HostPort> {
+pub fn observer_master_addresses(configs: &Configs, sid: Sid, port: u16) -> Vec<HostPort> {
     let members = &configs.committed;
     let observes = |spec: &ServerSpec| spec.role == Role::Observer;
     if !members.servers.get(&sid).is_some_and(observes) {
@@ -143,7 +143,7 @@ mod tests {
             proposed: None,
         };
         let masters = |sid| -> Vec<String> {
-            let addresses = master_addresses(&observed, Sid(sid), 7);
+            let addresses = observer_master_addresses(&observed, Sid(sid), 7);
             addresses.iter().map(ToString::to_string).collect()
         };
         assert_eq!(masters(2), ["a:7", "c:7"]);
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(shown(&election.others[&Sid(2)]), ["c:2", "d:2"]);
         assert_eq!(shown(&quorum_addresses(&configs, Sid(1))), ["a:1", "b:1"]);
         assert_eq!(
-            shown(&master_addresses(&configs, Sid(2), 9)),
+            shown(&observer_master_addresses(&configs, Sid(2), 9)),
             ["a:9", "b:9"]
         );
         let bound = |all| -> Vec<String> {

@@ -130,7 +130,7 @@ mod tests {
         sessions: None,
     };
 
-    fn told(own: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn reported(own: &str, files: &[(&str, &str)]) -> Option<u64> {
         let dir = tempfile::tempdir().unwrap();
         let (proc, groups) = (dir.path().join("proc"), dir.path().join("groups"));
         fs::create_dir_all(proc.join("self")).unwrap();
@@ -150,22 +150,25 @@ mod tests {
 
     #[test]
     fn the_least_limit_on_the_way_up_counts() {
-        assert_eq!(told("", &[]), Some(8_192_000));
+        assert_eq!(reported("", &[]), Some(8_192_000));
         let two = [
             ("pod/memory.max", "5000\n"),
             ("pod/box/memory.max", "max\n"),
         ];
-        assert_eq!(told("0::/pod/box\n", &two), Some(5000));
+        assert_eq!(reported("0::/pod/box\n", &two), Some(5000));
         let one = [
             ("memory/memory.limit_in_bytes", "9223372036854771712\n"),
             ("memory/a/memory.limit_in_bytes", "7000\n"),
             ("memory/a/b/memory.limit_in_bytes", "6000\n"),
         ];
-        assert_eq!(told("4:cpu:/x\n3:memory:/a/b\n0::/\n", &one), Some(6000));
-        assert_eq!(told("4:cpu:/x\n3:memory:/\n", &one), Some(8_192_000));
+        assert_eq!(
+            reported("4:cpu:/x\n3:memory:/a/b\n0::/\n", &one),
+            Some(6000)
+        );
+        assert_eq!(reported("4:cpu:/x\n3:memory:/\n", &one), Some(8_192_000));
         // A container that sees its own group as the root, under the path that the machine knows.
         let inner = [("memory.max", "4000\n")];
-        assert_eq!(told("0::/system/box-1\n", &inner), Some(4000));
+        assert_eq!(reported("0::/system/box-1\n", &inner), Some(4000));
     }
 
     #[test]

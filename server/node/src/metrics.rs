@@ -156,10 +156,10 @@ pub struct Metrics {
     pub election_duration: Histogram,
     /// Times in which this server served under no leader.
     pub leaderless: Absence,
-    /// Times that this server passed on the lead.
-    pub hand_overs: Counter,
+    /// Times that this server transferred the leadership.
+    pub transfers: Counter,
     /// Times that it could not.
-    pub hand_overs_failed: Counter,
+    pub transfers_failed: Counter,
     /// Connections that were held between two leaders and went on.
     pub held_connections: Counter,
     /// Requests that were held.
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_connections_are_told_apart() {
+    fn plain_connections_are_distinguished() {
         let metrics = Metrics::default();
         for from in ["127.0.0.1", "::1", "192.0.2.7"] {
             metrics.plain_connection(from.parse().unwrap());

@@ -27,7 +27,7 @@ use crate::outbox::Unread;
 use crate::peer_config::peer_config;
 use crate::query::Queries;
 use crate::reload::InForce;
-use crate::tellers::Tellers;
+use crate::telemetry::Telemetry;
 use crate::tls::Contexts;
 
 /// What Apache traces by default (`ZooTrace`).
@@ -65,7 +65,7 @@ impl Published {
 }
 
 /// The new leader, or why there is none.
-pub type HandOver = Result<Sid, String>;
+pub type Transfer = Result<Sid, String>;
 
 /// Why an empty directory cannot be vouched for; `Ok` when it is, durably, or need not be.
 pub type Formed = Result<(), String>;
@@ -85,13 +85,13 @@ pub struct Monitor {
     /// to see it.
     pub reading: Reading,
     /// Random text of this process: whoever saw another one knows that it is gone.
-    pub life: String,
+    pub instance_id: String,
     /// The log, the audit log, traces.
-    pub tellers: Tellers,
+    pub telemetry: Telemetry,
     /// For what the picture does not tell.
     pub queries: Queries,
-    /// How the last attempt to pass on the lead ended.
-    pub hand_overs: watch::Sender<Option<HandOver>>,
+    /// How the last attempt to transfer the leadership ended.
+    pub transfers: watch::Sender<Option<Transfer>>,
     /// How the last attempt to vouch for an empty directory ended.
     pub formed: watch::Sender<Option<Formed>>,
     /// The zxid of a restored state that waits beside the data.
@@ -129,8 +129,8 @@ impl Drop for Visit<'_> {
 impl Monitor {
     /// Of a server that has read nothing yet.
     #[must_use]
-    pub fn new(clock: Clock, settings: Settings, queries: Queries, tellers: Tellers) -> Self {
-        tellers.log.set(settings.runtime.log_levels.clone());
+    pub fn new(clock: Clock, settings: Settings, queries: Queries, telemetry: Telemetry) -> Self {
+        telemetry.log.set(settings.runtime.log_levels.clone());
         let shares = Shares::here(&settings.limits.memory);
         let nothing = RecoveryBuilder::new().finish(Epoch::default(), Epoch::default());
         let empty = Peer::new(peer_config(clock, &settings), nothing, clock.now());
@@ -138,21 +138,21 @@ impl Monitor {
         Self {
             clock,
             metrics: Metrics {
-                audit: tellers.audit.lines(),
-                traces: tellers.traces.counts(),
+                audit: telemetry.audit.lines(),
+                traces: telemetry.traces.counts(),
                 ..Metrics::default()
             },
             history: History::default(),
             in_force: ArcSwap::from_pointee(InForce::at_start(settings.runtime.clone())),
             settings,
             reading: Reading::default(),
-            life: nonce::fresh()
+            instance_id: nonce::fresh()
                 .iter()
                 .map(|byte| format!("{byte:02x}"))
                 .collect(),
-            tellers,
+            telemetry,
             queries,
-            hand_overs: watch::Sender::new(None),
+            transfers: watch::Sender::new(None),
             formed: watch::Sender::new(None),
             restored: Mutex::default(),
             restart: Notify::new(),
@@ -192,7 +192,7 @@ impl Monitor {
 
     /// Replaces them.
     pub fn put_in_force(&self, in_force: InForce) {
-        self.tellers.log.set(in_force.settings.log_levels.clone());
+        self.telemetry.log.set(in_force.settings.log_levels.clone());
         self.in_force.store(Arc::new(in_force));
     }
 

@@ -325,13 +325,13 @@ mod tests {
     #[test]
     fn a_server_that_joins_is_known_as_soon_as_the_config_with_it_is_proposed() {
         let joined = format!("{OLD}server.3=zk3.lan:2888:3888\n");
-        let newcomer = "zkquorum/zk3.lan@R";
-        assert!(!known(OLD, None, newcomer));
-        assert!(known(OLD, Some(&joined), newcomer));
-        assert!(known(&joined, None, newcomer));
+        let new_client = "zkquorum/zk3.lan@R";
+        assert!(!known(OLD, None, new_client));
+        assert!(known(OLD, Some(&joined), new_client));
+        assert!(known(&joined, None, new_client));
         // One that leaves is needed until the config without it is in force.
-        assert!(known(&joined, Some(OLD), newcomer));
-        assert!(!known(OLD, None, newcomer));
+        assert!(known(&joined, Some(OLD), new_client));
+        assert!(!known(OLD, None, new_client));
     }
 
     #[test]

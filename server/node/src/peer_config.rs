@@ -47,7 +47,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         kinds: s.kinds,
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: s.observer_master_port.is_some(),
-        hand_over: s.hand_over,
+        transfer: s.transfer,
         hold: s.hold,
         limits: ClientLimits {
             replies_bytes: shares.replies_bytes,

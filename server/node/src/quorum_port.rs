@@ -74,16 +74,16 @@ async fn next_of_link<R: AsyncRead + Unpin>(
     side: From,
     field_len_max: usize,
 ) -> Result<Packet, String> {
-    let mut told = Instant::now();
+    let mut reported = Instant::now();
     loop {
         if let Some(packet) = Packet::take(buf, side, field_len_max).map_err(|e| e.to_string())? {
             return Ok(packet);
         }
-        if !buf.is_empty() && told.elapsed() >= BYTES_PAUSE {
+        if !buf.is_empty() && reported.elapsed() >= BYTES_PAUSE {
             let sign = PeerMessage::Input(Input::LinkBytes { link });
             let sent = to_core.send(sign).await;
             sent.map_err(|_| "shutting down".to_owned())?;
-            told = Instant::now();
+            reported = Instant::now();
         }
         read_more(reader, buf).await?;
     }
@@ -165,8 +165,8 @@ mod tests {
         let mut buf = BytesMut::new();
         let link = (LinkId(2), &to_core);
         let next = next_of_link(link, &mut reader, &mut buf, From::Leader, 4096);
-        let (read, told) = tokio::join!(next, slowly);
+        let (read, reported) = tokio::join!(next, slowly);
         assert_eq!(read, Ok(packet));
-        assert!(told);
+        assert!(reported);
     }
 }

@@ -128,7 +128,7 @@ impl Router {
     #[must_use]
     pub fn new(monitor: Arc<Monitor>, disk: Arc<DiskQueue>, peers: Option<PeerPorts>) -> Self {
         let flow = Flow::new(monitor.clock, peers.is_none());
-        let writes = monitor.tellers.traces.are_on().then(Writes::default);
+        let writes = monitor.telemetry.traces.are_on().then(Writes::default);
         Self {
             flow,
             writes,
@@ -299,9 +299,9 @@ impl Router {
             return;
         }
         let ended = match event {
-            PeerEvent::HandedOver { to } => Some(Ok(*to)),
-            PeerEvent::HandOverFailed { why } => Some(Err((*why).to_owned())),
-            PeerEvent::HandOverRefused { why } => Some(Err(why.clone())),
+            PeerEvent::Transferred { to } => Some(Ok(*to)),
+            PeerEvent::TransferFailed { why } => Some(Err((*why).to_owned())),
+            PeerEvent::TransferRefused { why } => Some(Err(why.clone())),
             PeerEvent::Formed => {
                 self.monitor.formed.send_replace(Some(Ok(())));
                 None
@@ -323,7 +323,7 @@ impl Router {
                 None
             }
             PeerEvent::Audited(audited) => {
-                self.monitor.tellers.audit.note(audited);
+                self.monitor.telemetry.audit.note(audited);
                 None
             }
             PeerEvent::MayLeave => {
@@ -344,7 +344,7 @@ impl Router {
             _ => None,
         };
         if ended.is_some() {
-            self.monitor.hand_overs.send_replace(ended);
+            self.monitor.transfers.send_replace(ended);
         }
         self.flow.event(&self.monitor.metrics, event);
         events::note(&self.monitor.metrics, event);
@@ -377,7 +377,8 @@ impl Router {
     fn dial(&mut self, link: LinkId, leader: Sid, patience: Duration) {
         let Some(peers) = &self.peers else { return };
         let port = peers.master.as_ref().map(|(port, _)| *port);
-        let masters = port.map(|port| members::master_addresses(&peers.configs, peers.sid, port));
+        let masters =
+            port.map(|port| members::observer_master_addresses(&peers.configs, peers.sid, port));
         let mut addresses = masters.unwrap_or_default();
         if addresses.is_empty() {
             addresses = members::quorum_addresses(&peers.configs, leader);
@@ -432,7 +433,7 @@ impl Router {
         client.sent.inc();
         if frame.starts_with(&EVENT_XID) {
             metrics.stages.watch_bytes.add(frame.len() as u64);
-        } else if let Some(since) = client.gate.answered() {
+        } else if let Some(since) = client.throttle.answered() {
             let now = self.monitor.clock.elapsed();
             let took = now.saturating_sub(since);
             self.flow.answered(metrics, conn, now);
@@ -453,7 +454,7 @@ impl Router {
                 if let (Some(writes), Some(true)) = (&self.writes, logged) {
                     answered.write = writes.of(Zxid::from_wire(answered.zxid));
                 }
-                self.monitor.tellers.traces.answered(answered);
+                self.monitor.telemetry.traces.answered(answered);
             }
             match logged {
                 Some(true) => metrics.update_latency.observe(took_ms),

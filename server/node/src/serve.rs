@@ -35,7 +35,7 @@ use crate::query::Queries;
 use crate::reload;
 use crate::router::Router;
 use crate::shutdown::{Ending, SHUTDOWN_MAX, exit_code, fatal, requested};
-use crate::tellers::{TellError, Tellers};
+use crate::telemetry::{Telemetry, TellError};
 use crate::tls::{self, Contexts, Listener, StoreError, TlsAcceptor};
 use crate::{admin, descriptors, shutdown, transfer};
 
@@ -110,26 +110,26 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
         .build()?;
     // A pod that is deleted by force may come back elsewhere while its last process still ends.
     let patience = pod.map_or(Duration::ZERO, |_| LOCK_PATIENCE);
-    let mut told = false;
+    let mut reported = false;
     let outcome = loop {
         let settings = Settings::load(config, pod, &Flags::from_environment())?;
-        if !told {
+        if !reported {
             for warning in &settings.warnings {
                 warn!("{}: {warning}", config.display());
             }
         }
-        let life = serve(clock, settings, pod, log.clone(), runtime.handle().clone());
-        let outcome = runtime.block_on(life);
+        let serving = serve(clock, settings, pod, log.clone(), runtime.handle().clone());
+        let outcome = runtime.block_on(serving);
         match outcome {
             // The settings are read anew: the other process may have written down other members.
             Err(ServeError::Storage(locked)) if locked.is_lock() && clock.elapsed() < patience => {
-                if !told {
+                if !reported {
                     warn!(
                         "{locked}; waiting up to {} s for that process to end",
                         patience.as_secs()
                     );
                 }
-                told = true;
+                reported = true;
                 std::thread::sleep(LOCK_PAUSE);
             }
             other => break other,
@@ -150,22 +150,23 @@ async fn serve(
     runtime: Handle,
 ) -> Result<Ending, ServeError> {
     let storage = disk::lock(&settings)?;
-    let tellers = Tellers::start(&settings, pod, log, clock, &runtime)?;
-    let outcome = serve_told(clock, settings, storage, pod, tellers.clone(), runtime).await;
-    tellers.end(outcome.is_ok()).await;
+    let telemetry = Telemetry::start(&settings, pod, log, clock, &runtime)?;
+    let outcome =
+        serve_with_telemetry(clock, settings, storage, pod, telemetry.clone(), runtime).await;
+    telemetry.end(outcome.is_ok()).await;
     outcome
 }
 
-async fn serve_told(
+async fn serve_with_telemetry(
     clock: Clock,
     settings: Settings,
     storage: Storage<StdFs>,
     pod: Option<&PodIdentity>,
-    tellers: Tellers,
+    telemetry: Telemetry,
     runtime: Handle,
 ) -> Result<Ending, ServeError> {
     let (queries, query_rx) = Queries::channel();
-    let monitor = Arc::new(Monitor::new(clock, settings, queries, tellers));
+    let monitor = Arc::new(Monitor::new(clock, settings, queries, telemetry));
     tokio::spawn(metrics::watch_space(monitor.clone()));
     let (client_tx, client_rx) = mpsc::channel::<ClientMessage>(QUEUE_LEN);
     let port = Arc::new(ClientPort::new(monitor.clone(), client_tx.clone()));
@@ -214,7 +215,7 @@ async fn serve_told(
     }
 
     monitor
-        .tellers
+        .telemetry
         .audit
         .server("serverStart", Outcome::Success);
     let ending = tokio::select! {
@@ -222,7 +223,10 @@ async fn serve_told(
         () = monitor.restart.notified() => Ending::Restart,
     };
     transfer::before_stop(&monitor).await;
-    monitor.tellers.audit.server("serverStop", Outcome::Invoked);
+    monitor
+        .telemetry
+        .audit
+        .server("serverStop", Outcome::Invoked);
     stop(stop_tx, core_thread, queue, storage_thread).await;
     // The channels must outlive the driver, which takes a closed one for an endless stream.
     drop((client_tx, peer_tx));
@@ -241,7 +245,7 @@ fn read_data(
         config::settle_members(settings)?;
     }
     let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
-    opened.told.show(&monitor.metrics);
+    opened.reported.show(&monitor.metrics);
     monitor.set_restored(opened.restored);
     monitor.begin(peer.status());
     Ok((peer, opened.storage))

@@ -23,7 +23,7 @@ pub enum StatusError {
     /// No connection or no answer.
     #[error("{address}: {source}; check that the server runs and that this is its admin port")]
     Io {
-        /// Where.
+        /// The address, as it was given.
         address: String,
         /// As the system says it.
         source: std::io::Error,
@@ -31,7 +31,7 @@ pub enum StatusError {
     /// An answer that is no status.
     #[error("{address}: unexpected answer: {answer:?}")]
     Answer {
-        /// Where.
+        /// The address, as it was given.
         address: String,
         /// The beginning of it.
         answer: String,

@@ -1,4 +1,4 @@
-//! Passing on the lead: on request of an operator, and before a leader stops.
+//! Leadership transfer: on request of an operator, and before a leader stops.
 
 use std::time::Duration;
 
@@ -8,27 +8,27 @@ use zk_core::{ElectionCause, Input};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
-use crate::monitor::{HandOver, Monitor};
+use crate::monitor::{Monitor, Transfer};
 
 /// Patience of a leader that is to stop.
 const BEFORE_STOP: Duration = Duration::from_secs(2);
 
-/// What the core and its timer may take beyond the patience of a hand-over.
+/// What the core and its timer may take beyond the patience of a leadership transfer.
 const MARGIN: Duration = Duration::from_secs(1);
 
 /// Bound of the wait for the successor to serve.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
 
-/// Passes on the lead to `to`, or to whichever voter has most.
+/// Transfers the leadership to `to`, or to whichever voter has most.
 ///
 /// # Errors
 /// Why this server leads on, or that it is not known who does.
-pub async fn pass_on(monitor: &Monitor, to: Option<Sid>, patience: Duration) -> HandOver {
-    let mut outcomes = monitor.hand_overs.subscribe();
+pub async fn pass_on(monitor: &Monitor, to: Option<Sid>, patience: Duration) -> Transfer {
+    let mut outcomes = monitor.transfers.subscribe();
     outcomes.mark_unchanged();
     let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-    let cause = ElectionCause::HandOver;
-    let input = Input::HandOver {
+    let cause = ElectionCause::Transfer;
+    let input = Input::Transfer {
         to,
         patience_ms,
         cause,
@@ -50,10 +50,10 @@ pub async fn pass_on(monitor: &Monitor, to: Option<Sid>, patience: Duration) -> 
 /// lead from its socket and takes part in an election of its own first.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
-/// A leader that is told to stop passes on the lead first, and goes when its successor serves with
+/// A leader that is told to stop transfers the leadership first, and goes when its successor serves with
 /// a quorum of others: by then everybody has heard, and nothing depends on this server.
 pub async fn before_stop(monitor: &Monitor) {
-    if !monitor.settings.hand_over {
+    if !monitor.settings.transfer {
         return;
     }
     let status = &monitor.published().status;

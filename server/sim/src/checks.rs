@@ -17,7 +17,6 @@ use crate::invariants::durability::Durability;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::exactly_once::ExactlyOnce;
 use crate::invariants::failover::Failover;
-use crate::invariants::hand_over::HandOvers;
 use crate::invariants::leadership::Leadership;
 use crate::invariants::liveness::Liveness;
 use crate::invariants::local_sessions::LocalSessions;
@@ -25,7 +24,8 @@ use crate::invariants::real_time::RealTime;
 use crate::invariants::restored::Restored;
 use crate::invariants::session_expiry::SessionExpiry;
 use crate::invariants::total_order::TotalOrder;
-use crate::invariants::{Verdict, empty_disk, sweeps};
+use crate::invariants::transfer::Transfers;
+use crate::invariants::{CheckResult, cleanups, empty_disk};
 use crate::oracle::Oracle;
 
 /// What happened in a run, so that one sees that it did something.
@@ -57,10 +57,10 @@ pub struct Counts {
     pub upgraded: u64,
     /// Requests answered without a quorum.
     pub read_only: u64,
-    /// Learners brought level by DIFF, TRUNC, SNAP, and DIFF from the log on disk.
+    /// Learners synchronized by DIFF, TRUNC, SNAP, and DIFF from the log on disk.
     pub syncs: [u64; 4],
-    /// Times that the lead was passed on.
-    pub hand_overs: u64,
+    /// Times that the leadership was transferred.
+    pub transfers: u64,
     /// Connections that went on under another leader.
     pub went_on: u64,
     /// Requests that were asked again then.
@@ -99,7 +99,7 @@ impl Counts {
             (&mut self.expired_locally, other.expired_locally),
             (&mut self.upgraded, other.upgraded),
             (&mut self.read_only, other.read_only),
-            (&mut self.hand_overs, other.hand_overs),
+            (&mut self.transfers, other.transfers),
             (&mut self.went_on, other.went_on),
             (&mut self.asked_again, other.asked_again),
             (&mut self.held, other.held),
@@ -140,7 +140,7 @@ pub(crate) struct Checks {
     pub durability: Durability,
     pub epochs: Epochs,
     pub leadership: Leadership,
-    pub hand_overs: HandOvers,
+    pub transfers: Transfers,
     pub failover: Failover,
     pub total_order: TotalOrder,
     pub once: ExactlyOnce,
@@ -168,7 +168,7 @@ impl Checks {
             durability: Durability::default(),
             epochs: Epochs::default(),
             leadership: Leadership::default(),
-            hand_overs: HandOvers::default(),
+            transfers: Transfers::default(),
             failover: Failover::default(),
             total_order: TotalOrder::default(),
             once: ExactlyOnce::default(),
@@ -185,10 +185,10 @@ impl Checks {
     }
 
     /// A proposal goes into a server's log.
-    pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> Verdict {
+    pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> CheckResult {
         self.history.appended(sid, zxid, raw)?;
         if !self.effects_only {
-            self.hand_overs.appended(sid, zxid)?;
+            self.transfers.appended(sid, zxid)?;
         }
         let Some(txn) = self.history.txn(zxid) else {
             return Ok(());
@@ -205,7 +205,7 @@ impl Checks {
     }
 
     /// Some server shows the state at `zxid`.
-    pub(crate) fn committed(&mut self, zxid: Zxid) -> Verdict {
+    pub(crate) fn committed(&mut self, zxid: Zxid) -> CheckResult {
         let before = self.history.last_committed();
         if !self.history.commit(zxid, &mut self.oracle)? {
             return Ok(());
@@ -235,7 +235,7 @@ impl Checks {
                 self.once.committed(txn)?;
                 self.local.committed(txn)?;
                 let before = self.history.before(zxid).unwrap_or(Zxid::ZERO);
-                sweeps::committed(txn, before, &self.oracle)?;
+                cleanups::committed(txn, before, &self.oracle)?;
             }
         }
         Ok(())
@@ -243,7 +243,7 @@ impl Checks {
 
     /// A server applied a transaction and has this digest. A learner that is being synchronized
     /// applies what its leader begins with, which is not committed before a quorum has it.
-    pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, digest: u64) -> Verdict {
+    pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
         if self.serving.contains_key(&sid) {
             self.committed(zxid)?;
         }
@@ -252,7 +252,7 @@ impl Checks {
     }
 
     /// A leader begins to broadcast.
-    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> Verdict {
+    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
         self.counts.elections += 1;
         self.leadership.activates(epoch, sid, &self.history)?;
         self.committed(Zxid::new(epoch, 0))?;
@@ -264,18 +264,18 @@ impl Checks {
         Ok(())
     }
 
-    /// A leader passes on the lead.
-    pub(crate) fn passes_on(&mut self, sid: u8, to: u8, epoch: Epoch) -> Verdict {
-        self.counts.hand_overs += 1;
+    /// A leader transfers the leadership.
+    pub(crate) fn passes_on(&mut self, sid: u8, to: u8, epoch: Epoch) -> CheckResult {
+        self.counts.transfers += 1;
         if self.effects_only {
             return Ok(());
         }
         let (history, disks) = (&self.history, &self.durability);
-        self.hand_overs.passed_on(sid, to, epoch, history, disks)
+        self.transfers.passed_on(sid, to, epoch, history, disks)
     }
 
     /// Another machine is the voter `id`. A quorum must still hold all that is committed.
-    pub(crate) fn vote_moved(&mut self, id: u8) -> Verdict {
+    pub(crate) fn vote_moved(&mut self, id: u8) -> CheckResult {
         self.counts.votes_moved += 1;
         self.durability.found_again(id);
         if self.effects_only {
@@ -293,7 +293,7 @@ impl Checks {
         through: Zxid,
         txns: &[Txn],
         sessions: Vec<SessionId>,
-    ) -> Verdict {
+    ) -> CheckResult {
         // No disk has the transactions yet, and no server has the id 0.
         const RESTORER: u8 = 0;
         let lost = std::mem::replace(self, Self::new(0, true));
@@ -318,7 +318,7 @@ impl Checks {
     }
 
     /// A server votes, or answers who does.
-    pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> Verdict {
+    pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> CheckResult {
         if self.effects_only {
             return Ok(());
         }
@@ -326,7 +326,7 @@ impl Checks {
     }
 
     /// A server begins to lead.
-    pub(crate) fn leads(&self, sid: u8) -> Verdict {
+    pub(crate) fn leads(&self, sid: u8) -> CheckResult {
         if self.effects_only {
             return Ok(());
         }
@@ -334,7 +334,7 @@ impl Checks {
     }
 
     /// A learner says something to its leader.
-    pub(crate) fn says(&self, sid: u8, packet: &Packet) -> Verdict {
+    pub(crate) fn says(&self, sid: u8, packet: &Packet) -> CheckResult {
         if self.effects_only {
             return Ok(());
         }
@@ -342,7 +342,7 @@ impl Checks {
     }
 
     /// A leader ends a session for its silence.
-    pub(crate) fn expires(&mut self, sid: u8, session: SessionId, now_ms: u64) -> Verdict {
+    pub(crate) fn expires(&mut self, sid: u8, session: SessionId, now_ms: u64) -> CheckResult {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
@@ -365,7 +365,12 @@ impl Checks {
     }
 
     /// A server ends a local session for its silence.
-    pub(crate) fn expires_locally(&mut self, sid: u8, session: SessionId, now_ms: u64) -> Verdict {
+    pub(crate) fn expires_locally(
+        &mut self,
+        sid: u8,
+        session: SessionId,
+        now_ms: u64,
+    ) -> CheckResult {
         self.counts.expired_locally += 1;
         let heard = self.expiry.heard(sid, session);
         self.local.expires(sid, session, heard, now_ms)

@@ -20,7 +20,7 @@ use crate::invariants::real_time::RealTime;
 use crate::invariants::replies::{Reply, check_read, check_write, is_write};
 use crate::invariants::session_order::SessionOrder;
 use crate::invariants::watches::{SET_WATCHES_XID, Watches};
-use crate::invariants::{Verdict, Violation, ensure};
+use crate::invariants::{CheckResult, Violation, ensure};
 use crate::net::{End, Host, StreamId};
 use crate::queue::Us;
 use crate::workload::{Mode, Workload};
@@ -290,7 +290,7 @@ impl Client {
     }
 
     /// A frame came; `current` tells whether its sender serves in the newest epoch.
-    pub(crate) fn hears(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> Verdict {
+    pub(crate) fn hears(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> CheckResult {
         let Some(connection) = self.connection.as_mut().filter(|c| c.stream == stream) else {
             return Ok(());
         };
@@ -309,7 +309,7 @@ impl Client {
     }
 
     /// An answer of a server without a quorum: whatever it reads, it must write nothing.
-    fn replied_read_only(&mut self, cx: &mut Context, frame: Bytes) -> Verdict {
+    fn replied_read_only(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
         let pending = self.connection.as_mut().and_then(|c| {
@@ -334,7 +334,7 @@ impl Client {
         Ok(())
     }
 
-    fn settle(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> Verdict {
+    fn settle(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> CheckResult {
         let response = ConnectResponse::decode(frame).map_err(|why| malformed(&why))?;
         let Some(connection) = &mut self.connection else {
             return Ok(());
@@ -402,7 +402,7 @@ impl Client {
         Ok(())
     }
 
-    fn reply(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> Verdict {
+    fn reply(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
         let (Some(session), Some(connection)) = (&mut self.session, &mut self.connection) else {
@@ -448,7 +448,7 @@ impl Client {
         }
     }
 
-    fn written(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> Verdict {
+    fn written(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> CheckResult {
         let Some(session) = &self.session else {
             return Ok(());
         };
@@ -493,7 +493,7 @@ impl Client {
         pending: &Pending,
         reply: &Reply,
         current: bool,
-    ) -> Verdict {
+    ) -> CheckResult {
         let checks = &mut cx.checks;
         checks.counts.reads += 1;
         check_read(&pending.request, reply, &checks.history, &checks.oracle)?;

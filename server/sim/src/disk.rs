@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use zk_core::db::{Entry, Recovery, RecoveryBuilder, Trust};
+use zk_core::db::{Entry, HistoryState, Recovery, RecoveryBuilder};
 use zk_core::{Configs, DiskOp, DiskSeq, Input, LinkId};
 use zk_storage::{Recovered, SnapshotJob, Storage, StorageConfig, StorageError, TruncOutcome};
 use zk_wire::{Epoch, Zxid};
 
 use crate::context::Context;
 use crate::fs::SimFs;
-use crate::invariants::{Verdict, Violation};
+use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::{Process, Server};
 use crate::world::Event;
@@ -91,30 +91,34 @@ pub(crate) fn open_storage(fs: SimFs, params: &Parameters) -> Result<Storage<Sim
 pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
     let mut builder = RecoveryBuilder::new();
     let found = storage.recover(&mut builder)?;
-    let trust = if found.trusted {
-        Trust::Whole
+    let history_state = if found.trusted {
+        HistoryState::Whole
     } else {
-        Trust::Lost
+        HistoryState::Lost
     };
-    Ok(finish(builder, &found, trust))
+    Ok(finish(builder, &found, history_state))
 }
 
 /// Goes on without what is there, which is damaged.
 pub(crate) fn recover_without(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
     let found = storage.go_on_without()?;
-    Ok(finish(RecoveryBuilder::new(), &found, Trust::Damaged))
+    Ok(finish(
+        RecoveryBuilder::new(),
+        &found,
+        HistoryState::Damaged,
+    ))
 }
 
-fn finish(builder: RecoveryBuilder, found: &Recovered, trust: Trust) -> Recovery {
+fn finish(builder: RecoveryBuilder, found: &Recovered, history_state: HistoryState) -> Recovery {
     let epoch = |e: Option<Epoch>| e.unwrap_or_default();
     let mut recovery = builder.finish(epoch(found.accepted_epoch), epoch(found.current_epoch));
-    recovery.trust = trust;
+    recovery.history_state = history_state;
     recovery
 }
 
 impl Process {
     /// Gives an idle disk its next batch.
-    pub(crate) fn kick_disk(&mut self, cx: &mut Context, sid: u8, incarnation: u64) -> Verdict {
+    pub(crate) fn kick_disk(&mut self, cx: &mut Context, sid: u8, incarnation: u64) -> CheckResult {
         if !self.disk.running.is_empty() {
             return Ok(());
         }
@@ -224,7 +228,7 @@ impl Server {
     }
 
     /// Tells the invariants and the core.
-    fn batch_done(&mut self, cx: &mut Context, seq: DiskSeq, op: &DiskOp) -> Verdict {
+    fn batch_done(&mut self, cx: &mut Context, seq: DiskSeq, op: &DiskOp) -> CheckResult {
         let (sid, incarnation) = (self.sid, self.incarnation);
         cx.trace.note(
             cx.q.now(),
@@ -267,7 +271,13 @@ impl Server {
         })
     }
 
-    fn log_read(&mut self, cx: &mut Context, seq: DiskSeq, after: Zxid, link: LinkId) -> Verdict {
+    fn log_read(
+        &mut self,
+        cx: &mut Context,
+        seq: DiskSeq,
+        after: Zxid,
+        link: LinkId,
+    ) -> CheckResult {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
@@ -282,7 +292,7 @@ impl Server {
         })
     }
 
-    fn truncated(&mut self, cx: &mut Context, seq: DiskSeq, to: Zxid) -> Verdict {
+    fn truncated(&mut self, cx: &mut Context, seq: DiskSeq, to: Zxid) -> CheckResult {
         let Some(process) = &mut self.process else {
             return Ok(());
         };

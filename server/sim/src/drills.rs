@@ -8,7 +8,7 @@ use zk_wire::election::ServerState;
 
 use crate::disk::Crash;
 use crate::inflict::between;
-use crate::invariants::Verdict;
+use crate::invariants::CheckResult;
 use crate::invariants::failover::Expected;
 use crate::queue::Us;
 use crate::workload::Mode;
@@ -23,10 +23,10 @@ const LOSS_MAX_US: Us = 2_500_000;
 /// A planned restart, beyond what the network takes.
 const PLANNED_MAX_US: Us = 200_000;
 
-/// Messages in a row from the word to pass on the lead to the first client of the next leader.
+/// Messages in a row from the word to transfer the leadership to the first client of the next leader.
 const MESSAGES: Us = 12;
 
-/// How long a leader may try to pass on the lead, ms.
+/// How long a leader may try to transfer the leadership, ms.
 const PATIENCE_MS: u64 = 2_000;
 
 /// What is done next.
@@ -62,7 +62,7 @@ impl World {
         self.partitions.is_empty() && self.servers.values().all(serves)
     }
 
-    pub(crate) fn drill(&mut self, step: Step) -> Verdict {
+    pub(crate) fn drill(&mut self, step: Step) -> CheckResult {
         if !self.cx.faults {
             return Ok(());
         }
@@ -81,20 +81,20 @@ impl World {
             return self.next_step(LOOK_US, Step::Next);
         };
         self.cx.checks.counts.drills += 1;
-        let quiet = self.story_dice.percent(70);
+        let quiet = self.scenario_dice.percent(70);
         for client in self.clients.values_mut() {
             let mode = if quiet { Mode::Quiet } else { Mode::Random };
             client.workload.set_mode(mode);
         }
         let sids = self.sids();
         let now = self.cx.q.now();
-        let which = self.story_dice.between(0, 10);
+        let which = self.scenario_dice.between(0, 10);
         self.cx
             .trace
             .note(now, "drill", which, &[u8::from(quiet)], || {
                 format!("quiet: {quiet}")
             });
-        let away = self.story_dice.between(3_000_000, 5_000_000);
+        let away = self.scenario_dice.between(3_000_000, 5_000_000);
         let failover = &mut self.cx.checks.failover;
         match which {
             0 => {
@@ -105,7 +105,7 @@ impl World {
             10 => {
                 // It is back before anybody misses it, and may lack what was on its way to the disk.
                 failover.expect(Expected::Within(LOSS_MAX_US));
-                let away = self.story_dice.between(100_000, 1_900_000);
+                let away = self.scenario_dice.between(100_000, 1_900_000);
                 self.crash(leader, Crash::Power, Some(away));
                 self.next_step(away + LOSS_MAX_US, Step::Next);
             }
@@ -117,7 +117,7 @@ impl World {
             }
             2 | 3 => {
                 failover.expect(Expected::Steady);
-                let sid = self.story_dice.pick(&sids).unwrap_or(leader);
+                let sid = self.scenario_dice.pick(&sids).unwrap_or(leader);
                 self.stand_still(sid, 1_500_000);
                 self.next_step(2_500_000, Step::Next);
             }
@@ -138,9 +138,9 @@ impl World {
                 failover.expect(Expected::Within(max));
                 // The leader last, as the operator does, or in any other turn.
                 let mut turns = sids;
-                let by = self.story_dice.below(turns.len());
+                let by = self.scenario_dice.below(turns.len());
                 turns.rotate_left(by);
-                if self.story_dice.percent(60) {
+                if self.scenario_dice.percent(60) {
                     turns.retain(|sid| *sid != leader);
                     turns.push(leader);
                 }
@@ -164,16 +164,16 @@ impl World {
             return self.next_step(1_500_000, Step::Next);
         }
         let sids = self.sids();
-        if let Some(sid) = self.story_dice.pick(&sids) {
-            let us = self.story_dice.between(10_000, 700_000);
+        if let Some(sid) = self.scenario_dice.pick(&sids) {
+            let us = self.scenario_dice.between(10_000, 700_000);
             self.stand_still(sid, us);
         }
-        let us = self.story_dice.between(10_000, 150_000);
+        let us = self.scenario_dice.between(10_000, 150_000);
         self.next_step(us, Step::Busy { until });
     }
 
-    /// A server is told to stop: if it leads, it passes on the lead first.
-    fn restart(&mut self, left: Vec<u8>) -> Verdict {
+    /// A server is told to stop: if it leads, it transfers the leadership first.
+    fn restart(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
             self.next_step(500_000, Step::Next);
             return Ok(());
@@ -193,16 +193,16 @@ impl World {
         self.next_step(LOOK_US, Step::Leave(left));
         self.tell(
             sid,
-            Input::HandOver {
+            Input::Transfer {
                 to: None,
                 patience_ms: PATIENCE_MS,
-                cause: ElectionCause::HandOver,
+                cause: ElectionCause::Transfer,
             },
         )
     }
 
     /// It goes when a quorum follows its successor without it.
-    fn leave(&mut self, left: Vec<u8>) -> Verdict {
+    fn leave(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
             return Ok(());
         };
@@ -216,18 +216,18 @@ impl World {
         }
     }
 
-    fn stop(&mut self, mut left: Vec<u8>) -> Verdict {
+    fn stop(&mut self, mut left: Vec<u8>) -> CheckResult {
         if left.is_empty() {
             return Ok(());
         }
         let sid = left.remove(0);
-        let away = self.story_dice.between(100_000, 1_000_000);
+        let away = self.scenario_dice.between(100_000, 1_000_000);
         self.crash(sid, Crash::Process, Some(away));
         self.next_step(away + LOOK_US, Step::Restart(left));
         Ok(())
     }
 
-    fn tell(&mut self, sid: u8, input: Input) -> Verdict {
+    fn tell(&mut self, sid: u8, input: Input) -> CheckResult {
         match self.servers.get_mut(&sid) {
             Some(server) => server.run(&mut self.cx, |peer, now, out| peer.handle(now, input, out)),
             None => Ok(()),

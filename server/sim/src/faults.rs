@@ -1,7 +1,7 @@
 //! What goes wrong, and when: each fault is applied at a moment that the dice choose and undone a
 //! while later.
 //!
-//! Some are single faults, some are little stories that lead to the states in which mistakes of
+//! Some are single faults, some are little scenarios that lead to the states in which mistakes of
 //! ensembles live: everything loses power right after an acknowledgement; a leader is cut off with
 //! proposals that nobody else has, and rejoins; a server misses writes and is there when the others
 //! come back late; an election takes longer than a session lives.
@@ -44,10 +44,10 @@ pub(crate) enum Fault {
     LagThenBlackout,
     /// The leader dies while the others cannot reach each other.
     LongElection,
-    /// The leader is told to pass on the lead, to any or to a certain server.
-    HandOver,
+    /// The leader is told to transfer the leadership, to any or to a certain server.
+    Transfer,
     /// The same, and one of the servers dies in the middle of it.
-    BrokenHandOver,
+    BrokenTransfer,
 }
 
 impl Fault {
@@ -69,8 +69,8 @@ impl Fault {
         Self::SlowDisk,
         Self::LagThenBlackout,
         Self::LongElection,
-        Self::HandOver,
-        Self::BrokenHandOver,
+        Self::Transfer,
+        Self::BrokenTransfer,
     ];
 
     /// Draws one by `weights`.

@@ -171,9 +171,9 @@ impl World {
                 self.cx.q.after(us, Event::QuickDisk { sid });
             }
             Fault::LagThenBlackout => self.lag_then_blackout(sid, &others),
-            Fault::HandOver => self.hand_over(sid),
-            Fault::BrokenHandOver => {
-                self.hand_over(sid);
+            Fault::Transfer => self.transfer(sid),
+            Fault::BrokenTransfer => {
+                self.transfer(sid);
                 let pause = self.cx.dice.between(100, 20_000);
                 let which = if self.cx.dice.percent(50) {
                     self.leader().unwrap_or(sid)
@@ -195,14 +195,14 @@ impl World {
         }
     }
 
-    /// Tells whoever leads to pass on the lead; half of the time to `sid`.
-    fn hand_over(&mut self, sid: u8) {
+    /// Tells whoever leads to transfer the leadership; half of the time to `sid`.
+    fn transfer(&mut self, sid: u8) {
         let Some(leader) = self.leader() else {
             return;
         };
         let to = self.cx.dice.percent(50).then_some(sid);
         let patience_ms = self.cx.dice.between(5, 400);
-        let event = Event::HandOver {
+        let event = Event::Transfer {
             sid: leader,
             to,
             patience_ms,
@@ -257,8 +257,8 @@ impl World {
             | Fault::KillAll
             | Fault::Pause
             | Fault::CutStream
-            | Fault::HandOver
-            | Fault::BrokenHandOver
+            | Fault::Transfer
+            | Fault::BrokenTransfer
             | Fault::SlowDisk
             | Fault::LagThenBlackout => between(&[sid], others),
         };

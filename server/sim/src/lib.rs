@@ -26,7 +26,7 @@
 //! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup.
 //!
 //! Left out: disk errors other than crashes, and Apache servers in the ensemble (some servers do not
-//! know how to pass on the lead, as Apache's do not).
+//! know how to transfer the leadership, as Apache's do not).
 
 mod checks;
 mod client;
@@ -45,11 +45,11 @@ mod ports;
 mod queue;
 mod restore;
 mod run;
+mod scenario;
 mod seed;
 mod server;
 mod shell;
 mod snapshots;
-mod story;
 mod trace;
 mod workload;
 mod world;

@@ -280,7 +280,7 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         "planned operations {}; leadership transfers {}; connections that resumed {}, requests sent again {}, \
          suspended {}; suspended connections closed {}",
         counts.drills,
-        counts.hand_overs,
+        counts.transfers,
         counts.went_on,
         counts.asked_again,
         counts.held,

@@ -14,7 +14,7 @@ use zk_wire::client::{MultiOp, Request};
 
 use crate::client::Client;
 use crate::disk::Crash;
-use crate::invariants::Verdict;
+use crate::invariants::CheckResult;
 use crate::queue::Us;
 use crate::workload::Workload;
 use crate::world::{Event, World};
@@ -47,7 +47,7 @@ struct Barrier {
 
 impl World {
     /// The next step of the migration.
-    pub(crate) fn migrate(&mut self) -> Verdict {
+    pub(crate) fn migrate(&mut self) -> CheckResult {
         let vacancy = self.vacancy;
         match vacancy {
             Some(vacancy) if self.may_fill(vacancy) => return self.fill(vacancy),
@@ -154,7 +154,7 @@ impl World {
     }
 
     /// Gives the id a voter again.
-    fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> Verdict {
+    fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> CheckResult {
         self.end_barrier();
         self.vacancy = None;
         let now = self.cx.q.now();
@@ -200,7 +200,7 @@ impl World {
             mem::swap(&mut a.fs, &mut b.fs);
             mem::swap(&mut a.configs, &mut b.configs);
         }
-        let like_apache = &mut self.cx.params.without_hand_over;
+        let like_apache = &mut self.cx.params.without_transfer;
         if like_apache.contains(&id) != like_apache.contains(&other) {
             *like_apache = &*like_apache ^ &BTreeSet::from([id, other]);
         }

@@ -10,7 +10,7 @@ use zk_wire::{SessionId, Sid};
 
 use crate::context::Context;
 use crate::intake::{FIELD_LEN_MAX, Incoming, Intake};
-use crate::invariants::{Verdict, Violation};
+use crate::invariants::{CheckResult, Violation};
 use crate::net::{End, Host, Piece, StreamId};
 use crate::queue::Us;
 use crate::server::Server;
@@ -64,7 +64,12 @@ pub(crate) struct Dial {
 
 impl Server {
     /// A connection was made to us.
-    pub(crate) fn accepted(&mut self, cx: &mut Context, stream: StreamId, from: Host) -> Verdict {
+    pub(crate) fn accepted(
+        &mut self,
+        cx: &mut Context,
+        stream: StreamId,
+        from: Host,
+    ) -> CheckResult {
         let Some(process) = &mut self.process else {
             cx.net.close(&mut cx.q, &mut cx.dice, stream, End::Acceptor);
             return Ok(());
@@ -99,7 +104,7 @@ impl Server {
     }
 
     /// One attempt to reach the leader; the next follows when it fails.
-    pub(crate) fn dial(&mut self, cx: &mut Context, dial: Dial) -> Verdict {
+    pub(crate) fn dial(&mut self, cx: &mut Context, dial: Dial) -> CheckResult {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
@@ -152,7 +157,12 @@ impl Server {
     }
 
     /// The leader took our connection.
-    pub(crate) fn dialed(&mut self, cx: &mut Context, link: LinkId, stream: StreamId) -> Verdict {
+    pub(crate) fn dialed(
+        &mut self,
+        cx: &mut Context,
+        link: LinkId,
+        stream: StreamId,
+    ) -> CheckResult {
         let ours = self
             .process
             .as_ref()
@@ -165,14 +175,19 @@ impl Server {
     }
 
     /// Something came on a stream.
-    pub(crate) fn arrive(&mut self, cx: &mut Context, stream: StreamId, piece: Piece) -> Verdict {
+    pub(crate) fn arrive(
+        &mut self,
+        cx: &mut Context,
+        stream: StreamId,
+        piece: Piece,
+    ) -> CheckResult {
         match piece {
             Piece::Data(bytes) => self.bytes(cx, stream, bytes),
             Piece::Fin => self.fin(cx, stream),
         }
     }
 
-    fn fin(&mut self, cx: &mut Context, stream: StreamId) -> Verdict {
+    fn fin(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         let Some(process) = &mut self.process else {
             return Ok(());
         };
@@ -202,7 +217,7 @@ impl Server {
         }
     }
 
-    fn bytes(&mut self, cx: &mut Context, stream: StreamId, bytes: Bytes) -> Verdict {
+    fn bytes(&mut self, cx: &mut Context, stream: StreamId, bytes: Bytes) -> CheckResult {
         let (sid, now_ms) = (self.sid, cx.clock_ms(self.sid));
         let serving = cx.checks.serving.contains_key(&sid);
         let Some(process) = &mut self.process else {
@@ -248,7 +263,7 @@ impl Server {
         self.run(cx, |peer, now, out| peer.handle(now, input, out))
     }
 
-    fn learner_packets(&mut self, cx: &mut Context, stream: StreamId) -> Verdict {
+    fn learner_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         loop {
             // Looked up anew each time: the core may have closed the link meanwhile.
             let Some(process) = &mut self.process else {
@@ -276,7 +291,7 @@ impl Server {
         }
     }
 
-    fn leader_packets(&mut self, cx: &mut Context, stream: StreamId) -> Verdict {
+    fn leader_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         loop {
             let Some(process) = &mut self.process else {
                 return Ok(());

@@ -10,7 +10,7 @@ use zk_wire::{Epoch, SessionId};
 use crate::client::Client;
 use crate::disk::{Crash, open_storage, recover};
 use crate::fs::SimFs;
-use crate::invariants::{Verdict, Violation};
+use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::world::{Event, World};
 
@@ -41,7 +41,7 @@ impl World {
     }
 
     /// Ends all servers, and gives a majority of them or more the backup on a new disk.
-    pub(crate) fn restore(&mut self) -> Verdict {
+    pub(crate) fn restore(&mut self) -> CheckResult {
         let Some(mut state) = self.backup.take().filter(|_| self.cx.faults) else {
             return Ok(());
         };

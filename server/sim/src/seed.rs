@@ -97,10 +97,10 @@ const DRILLS: u64 = 0x6472_696c_6c73_2121;
 const OPERATIONS: u64 = 0x6d69_6772_6174_6521;
 
 /// Stream of whether observers follow followers.
-const MASTERS: u64 = 0x6d61_7374_6572_7321;
+const OBSERVER_MASTERS: u64 = 0x6d61_7374_6572_7321;
 
-/// The same for what servers differ in, and for stories of several faults.
-const STORIES: u64 = 0x7374_6f72_6965_1ad0;
+/// The same for what servers differ in, and for scenarios of several faults.
+const SCENARIOS: u64 = 0x7374_6f72_6965_1ad0;
 
 /// The same for faults of disks.
 const DISK_FAULTS: u64 = 0x6469_736b_7320_6c6f;
@@ -149,10 +149,10 @@ pub(crate) struct Parameters {
     pub observer_masters: bool,
     /// ms that pass in a second by the clock of a server, where it is not 1,000.
     pub clock_rates: BTreeMap<u8, u64>,
-    /// Servers that know nothing of passing on the lead, as Apache's do not.
-    pub without_hand_over: BTreeSet<u8>,
+    /// Servers that know nothing of transferring the leadership, as Apache's do not.
+    pub without_transfer: BTreeSet<u8>,
     /// Whether servers lose their clients to others and come back as the leader goes.
-    pub stories: bool,
+    pub scenarios: bool,
     /// Whether clients set ACLs, use containers, and watch for good.
     pub wide_workload: bool,
     /// `initLimit` and `syncLimit`, ticks.
@@ -172,9 +172,9 @@ impl Parameters {
         Dice::new(seed ^ DISK_FAULTS)
     }
 
-    /// Dice that decide about stories of several faults, and about nothing else.
-    pub(crate) fn story_dice(seed: u64) -> Dice {
-        Dice::new(seed ^ STORIES)
+    /// Dice that decide about scenarios of several faults, and about nothing else.
+    pub(crate) fn scenario_dice(seed: u64) -> Dice {
+        Dice::new(seed ^ SCENARIOS)
     }
 
     /// Dice that decide about migrations and restores, and about nothing else.
@@ -204,14 +204,14 @@ impl Parameters {
             return self;
         }
         let migrates = operation == Operation::Migration;
-        let without_hand_over = match migrates && dice.percent(50) {
+        let without_transfer = match migrates && dice.percent(50) {
             true => (1..=self.servers).collect(),
-            false => self.without_hand_over,
+            false => self.without_transfer,
         };
         Self {
             operation,
             spares: if migrates { self.servers } else { 0 },
-            without_hand_over,
+            without_transfer,
             reconfigs: false,
             first_version: false,
             observers: 0,
@@ -239,14 +239,14 @@ impl Parameters {
             heartbeat_timeout_ms: zk_core::config::HEARTBEAT_TIMEOUT_MS,
             roll_over_at: u32::MAX,
             clock_rates: BTreeMap::new(),
-            without_hand_over: BTreeSet::new(),
+            without_transfer: BTreeSet::new(),
             // A session that only its server knows ends when its time is over, also while the leader is silent.
             local_sessions: false,
             reconfigs: false,
             spares: 0,
             first_version: false,
             disk_faults: false,
-            stories: false,
+            scenarios: false,
             ..self
         }
     }
@@ -273,20 +273,20 @@ impl Parameters {
         let history_len = kinds.pick(&[5, 40, 500]).unwrap_or(500);
         let reconfigs = config.reconfigs.unwrap_or(kinds.percent(40));
         let spares = u8::try_from(kinds.between(0, 2)).unwrap_or(0);
-        let mut stories = Self::story_dice(config.seed);
-        let observes = stories.percent(25);
+        let mut scenarios = Self::scenario_dice(config.seed);
+        let observes = scenarios.percent(25);
         let observers = u8::from(observes && !reconfigs);
-        let drifts = stories.percent(40);
+        let drifts = scenarios.percent(40);
         let clock_rates = (1..=9).filter(|_| drifts);
-        let clock_rates = clock_rates.map(|sid| (sid, stories.between(920, 1_080)));
+        let clock_rates = clock_rates.map(|sid| (sid, scenarios.between(920, 1_080)));
         let clock_rates = clock_rates.collect();
-        let without_hand_over = match stories.percent(20) {
-            true => Self::some_servers(&mut stories, 9, 40),
+        let without_transfer = match scenarios.percent(20) {
+            true => Self::some_servers(&mut scenarios, 9, 40),
             false => BTreeSet::new(),
         };
-        let tells = stories.percent(40);
-        let wide_workload = stories.percent(60);
-        let log_diffs = !tells || stories.percent(50);
+        let tells = scenarios.percent(40);
+        let wide_workload = scenarios.percent(60);
+        let log_diffs = !tells || scenarios.percent(50);
         // Without the log, what memory lacks takes a snapshot.
         let history_len = if log_diffs { history_len } else { 5 };
         let (drills, heartbeat_timeout_ms) = Self::draw_drills(config);
@@ -323,10 +323,10 @@ impl Parameters {
             first_version: reconfigs && kinds.percent(50),
             roll_over_at: kinds.pick(&[u32::MAX, 30, 200]).unwrap_or(u32::MAX),
             observers,
-            observer_masters: Dice::new(config.seed ^ MASTERS).percent(50),
+            observer_masters: Dice::new(config.seed ^ OBSERVER_MASTERS).percent(50),
             clock_rates,
-            without_hand_over,
-            stories: tells,
+            without_transfer,
+            scenarios: tells,
             wide_workload,
             log_diffs,
             hold_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),

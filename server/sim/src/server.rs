@@ -18,7 +18,7 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 use crate::context::Context;
 use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without};
 use crate::fs::SimFs;
-use crate::invariants::{Verdict, Violation};
+use crate::invariants::{CheckResult, Violation};
 use crate::net::Host;
 use crate::ports::Ports;
 use crate::queue::Us;
@@ -109,7 +109,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
         tick_ms,
         init_limit: cx.params.limits.0,
         sync_limit: cx.params.limits.1,
-        heartbeat_timeout_ms: match cx.params.without_hand_over.contains(&sid) {
+        heartbeat_timeout_ms: match cx.params.without_transfer.contains(&sid) {
             true => 0,
             false => cx.params.heartbeat_timeout_ms,
         },
@@ -139,7 +139,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
         audit: false,
         roll_over_at: cx.params.roll_over_at,
         observer_masters: cx.params.observer_masters,
-        hand_over: !cx.params.without_hand_over.contains(&sid),
+        transfer: !cx.params.without_transfer.contains(&sid),
         hold: HoldSettings {
             time_max_ms: cx.params.hold_ms,
             ..HoldSettings::default()
@@ -183,7 +183,7 @@ impl Server {
     }
 
     /// Starts the process: recovers what the disk has and begins to look for a leader.
-    pub(crate) fn start(&mut self, cx: &mut Context, bugs: zk_core::Bugs) -> Verdict {
+    pub(crate) fn start(&mut self, cx: &mut Context, bugs: zk_core::Bugs) -> CheckResult {
         if self.process.is_some() || self.is_stopped {
             return Ok(());
         }
@@ -323,13 +323,13 @@ impl Server {
             Event::Dialed { link, stream, .. } => self.dialed(cx, link, stream)?,
             Event::Accepted { stream, from, .. } => self.accepted(cx, stream, from)?,
             Event::Tick { .. } => self.tick(cx)?,
-            Event::HandOver {
+            Event::Transfer {
                 to, patience_ms, ..
             } => {
-                let input = zk_core::Input::HandOver {
+                let input = zk_core::Input::Transfer {
                     to: to.map(|sid| Sid(i64::from(sid))),
                     patience_ms,
-                    cause: zk_core::ElectionCause::HandOver,
+                    cause: zk_core::ElectionCause::Transfer,
                 };
                 self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
             }
@@ -355,7 +355,7 @@ impl Server {
             | Event::DiskFaultOf { .. }
             | Event::Kill { .. }
             | Event::Blackout
-            | Event::Story
+            | Event::Scenario
             | Event::Migrate
             | Event::BackUp
             | Event::Restore
@@ -375,7 +375,7 @@ impl Server {
         &mut self,
         cx: &mut Context,
         act: impl FnOnce(&mut Peer, Now, &mut zk_core::Outputs),
-    ) -> Verdict {
+    ) -> CheckResult {
         let now = self.now(cx);
         let (sid, incarnation) = (self.sid, self.incarnation);
         let Some(process) = &mut self.process else {
@@ -388,7 +388,7 @@ impl Server {
         let writes = out
             .iter()
             .any(|o| matches!(o, zk_core::Output::Disk { .. }));
-        if cx.checks.durability.lost().contains(&sid) && !writes && process.is_level(cx) {
+        if cx.checks.durability.lost().contains(&sid) && !writes && process.is_in_sync(cx) {
             cx.checks.durability.found_again(sid);
         }
         process.carry_out(cx, sid, incarnation, out)?;
@@ -398,7 +398,7 @@ impl Server {
     }
 
     /// A scheduled tick.
-    pub(crate) fn tick(&mut self, cx: &mut Context) -> Verdict {
+    pub(crate) fn tick(&mut self, cx: &mut Context) -> CheckResult {
         let due = {
             let offset = self.mono_offset_ms;
             let now_ms = cx.clock_ms(self.sid);
@@ -417,7 +417,7 @@ impl Server {
     }
 
     /// A message came on the election port.
-    pub(crate) fn mail(&mut self, cx: &mut Context, from: u8, message: Bytes) -> Verdict {
+    pub(crate) fn mail(&mut self, cx: &mut Context, from: u8, message: Bytes) -> CheckResult {
         let notification =
             zk_wire::election::Notification::decode(message).map_err(|why| Violation {
                 invariant: "wire",
@@ -433,7 +433,7 @@ impl Server {
 
 impl Process {
     /// Whether everything that a leader sent is on disk.
-    fn is_level(&self, cx: &Context) -> bool {
+    fn is_in_sync(&self, cx: &Context) -> bool {
         let status = self.peer.status();
         let nothing = !cx.checks.history.is_there_before(status.epoch);
         let has_some = nothing || status.zxid_logged > zk_wire::Zxid::ZERO;

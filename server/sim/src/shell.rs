@@ -11,7 +11,7 @@ use zk_wire::{SessionId, Zxid};
 
 use crate::context::Context;
 use crate::intake::signature;
-use crate::invariants::{Verdict, Violation, conduct, ensure};
+use crate::invariants::{CheckResult, Violation, conduct, ensure};
 use crate::net::{End, StreamId};
 use crate::ports::{Attached, Dial};
 use crate::server::Process;
@@ -35,7 +35,7 @@ impl Process {
         sid: u8,
         incarnation: u64,
         outputs: Outputs,
-    ) -> Verdict {
+    ) -> CheckResult {
         for output in outputs {
             match output {
                 Output::Disk { seq, op } => {
@@ -134,7 +134,7 @@ impl Process {
     }
 
     /// A disk operation is ordered: this is what the log will be.
-    fn ordered(&mut self, cx: &mut Context, sid: u8, op: &DiskOp) -> Verdict {
+    fn ordered(&mut self, cx: &mut Context, sid: u8, op: &DiskOp) -> CheckResult {
         match op {
             DiskOp::Append { zxid, raw } => {
                 trace(cx, "append", sid, head(raw), || format!("{zxid}"));
@@ -189,7 +189,13 @@ impl Process {
         }
     }
 
-    fn send_packet(&mut self, cx: &mut Context, sid: u8, link: LinkId, packet: &Packet) -> Verdict {
+    fn send_packet(
+        &mut self,
+        cx: &mut Context,
+        sid: u8,
+        link: LinkId,
+        packet: &Packet,
+    ) -> CheckResult {
         let bytes = packet.encode();
         trace(cx, "packet", sid, head(&bytes), || {
             format!("over {link:?}: {packet:?}")
@@ -218,12 +224,12 @@ impl Process {
     }
 
     /// A learner answers a ping: every session that it heard since the last one is in it.
-    fn pinged(&mut self, cx: &Context, sid: u8, touched: &[(SessionId, i32)]) -> Verdict {
+    fn pinged(&mut self, cx: &Context, sid: u8, touched: &[(SessionId, i32)]) -> CheckResult {
         for session in std::mem::take(&mut self.ports.heard) {
-            let told = touched.iter().any(|(id, _)| *id == session);
+            let reported = touched.iter().any(|(id, _)| *id == session);
             let alive =
                 cx.checks.oracle.sessions().contains_key(&session) && !cx.checks.is_ending(session);
-            ensure(told || !alive, "session expiry", || {
+            ensure(reported || !alive, "session expiry", || {
                 format!("server {sid} heard of {session} and does not tell its leader")
             })?;
         }
@@ -329,7 +335,7 @@ impl Process {
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per kind")]
-    fn event(&mut self, cx: &mut Context, sid: u8, event: PeerEvent) -> Verdict {
+    fn event(&mut self, cx: &mut Context, sid: u8, event: PeerEvent) -> CheckResult {
         let text = format!("{event:?}");
         trace(cx, "event", sid, text.as_bytes(), || text.clone());
         let now_ms = cx.clock_ms(sid);
@@ -406,7 +412,7 @@ impl Process {
                 cx.checks.counts.holds_ended += 1;
                 Ok(())
             }
-            PeerEvent::HandedOver { to } => {
+            PeerEvent::Transferred { to } => {
                 let to = u8::try_from(to.0).unwrap_or(0);
                 cx.checks.passes_on(sid, to, self.peer.status().epoch)
             }
@@ -433,8 +439,8 @@ impl Process {
             | PeerEvent::ReadOnly { .. }
             | PeerEvent::Formed
             | PeerEvent::FormRefused { .. }
-            | PeerEvent::HandOverFailed { .. }
-            | PeerEvent::HandOverRefused { .. } => Ok(()),
+            | PeerEvent::TransferFailed { .. }
+            | PeerEvent::TransferRefused { .. } => Ok(()),
         }
     }
 }

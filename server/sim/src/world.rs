@@ -18,7 +18,7 @@ use crate::drills::Step;
 use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::Expected;
 use crate::invariants::liveness::RECOVERY_MAX_US;
-use crate::invariants::{Verdict, Violation, ensure};
+use crate::invariants::{CheckResult, Violation, ensure};
 use crate::migration::Vacancy;
 use crate::net::{End, Host, Net, Piece, StreamId};
 use crate::ports::Dial;
@@ -97,8 +97,8 @@ pub(crate) enum Event {
     DiskFaultOf { sid: u8 },
     /// All machines lose power.
     Blackout,
-    /// The next story of several faults is due.
-    Story,
+    /// The next scenario of several faults is due.
+    Scenario,
     /// The next step of the migration is due.
     Migrate,
     /// A backup is taken.
@@ -113,14 +113,14 @@ pub(crate) enum Event {
     Look { at: u8 },
     /// They do anything again.
     LookedEnough,
-    /// Whoever leads dies, or passes on the lead.
+    /// Whoever leads dies, or transfers the leadership.
     LeaderGoes { dies: bool },
     /// A partition heals.
     Heal { ways: Vec<(Host, Host)> },
     /// A disk is as quick as before.
     QuickDisk { sid: u8 },
-    /// A server is told to pass on the lead.
-    HandOver {
+    /// A server is told to transfer the leadership.
+    Transfer {
         sid: u8,
         to: Option<u8>,
         patience_ms: u64,
@@ -138,9 +138,9 @@ pub(crate) struct World {
     steps: u64,
     /// Partitions in force.
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
-    /// For stories of several faults.
-    pub(crate) story_dice: Dice,
-    /// Until then a story is told, and no other fault happens.
+    /// For scenarios of several faults.
+    pub(crate) scenario_dice: Dice,
+    /// Until then a scenario is told, and no other fault happens.
     pub(crate) calm_until: Us,
     pub(crate) operation_dice: Dice,
     /// The id whose vote is moving.
@@ -197,7 +197,7 @@ impl World {
             bugs: config.bugs,
             steps: config.steps,
             partitions: Vec::new(),
-            story_dice: Parameters::story_dice(config.seed),
+            scenario_dice: Parameters::scenario_dice(config.seed),
             calm_until: 0,
             operation_dice: Parameters::operation_dice(config.seed),
             vacancy: None,
@@ -206,7 +206,7 @@ impl World {
     }
 
     /// The whole run.
-    pub(crate) fn run(&mut self) -> Verdict {
+    pub(crate) fn run(&mut self) -> CheckResult {
         for sid in self.sids() {
             let pause = self.cx.dice.between(0, 200_000);
             self.cx.q.after(pause, Event::Start { sid });
@@ -227,8 +227,8 @@ impl World {
             }
             self.cx.q.after(900_000, Event::DiskFault);
         }
-        if self.cx.params.stories {
-            self.cx.q.after(1_200_000, Event::Story);
+        if self.cx.params.scenarios {
+            self.cx.q.after(1_200_000, Event::Scenario);
         }
         let first_us = self.operation_dice.between(800_000, 3_000_000);
         match self.cx.params.operation {
@@ -270,7 +270,7 @@ impl World {
         servers.map(|server| server.sid).collect()
     }
 
-    fn pass(&mut self, us: Us) -> Verdict {
+    fn pass(&mut self, us: Us) -> CheckResult {
         let end = self.cx.q.now() + us;
         while self.cx.q.now() < end {
             self.step()?;
@@ -309,7 +309,7 @@ impl World {
     }
 
     /// Everybody falls silent, and all servers come to the same state.
-    fn rest(&mut self) -> Verdict {
+    fn rest(&mut self) -> CheckResult {
         for client in self.clients.values_mut() {
             client.workload.set_mode(Mode::Quiet);
         }
@@ -347,7 +347,7 @@ impl World {
     }
 
     /// Reads the whole tree back from each server.
-    fn look(&mut self) -> Verdict {
+    fn look(&mut self) -> CheckResult {
         let mut script = vec![Request::Sync {
             path: Some("/w".into()),
         }];
@@ -386,7 +386,7 @@ impl World {
 
     /// The next event.
     #[expect(clippy::too_many_lines, reason = "one arm per kind")]
-    pub(crate) fn step(&mut self) -> Verdict {
+    pub(crate) fn step(&mut self) -> CheckResult {
         self.cx.checks.counts.steps += 1;
         let Some(event) = self.cx.q.pop() else {
             return Err(Violation {
@@ -441,8 +441,8 @@ impl World {
                 self.blackout();
                 Ok(())
             }
-            Event::Story => {
-                self.story();
+            Event::Scenario => {
+                self.scenario();
                 Ok(())
             }
             Event::Migrate => self.migrate(),
@@ -487,7 +487,7 @@ impl World {
                 }
                 Ok(())
             }
-            Event::HandOver { sid, .. } => self.for_server(sid, None, event),
+            Event::Transfer { sid, .. } => self.for_server(sid, None, event),
             Event::MailArrive { to, .. } => self.for_server(to, None, event),
             Event::Accepted { sid, .. } => self.for_server(sid, None, event),
             Event::Dial(dial) => self.for_server(dial.sid, Some(dial.incarnation), event),
@@ -506,7 +506,7 @@ impl World {
     }
 
     /// A piece arrives, or the oldest that was held back.
-    fn arrive(&mut self, stream: StreamId, to: End, piece: Option<Piece>) -> Verdict {
+    fn arrive(&mut self, stream: StreamId, to: End, piece: Option<Piece>) -> CheckResult {
         let cx = &mut self.cx;
         // What arrives at a paused process waits in its kernel; it is judged when it is read.
         if let Some(Host::Server(sid)) = cx.net.host(stream, to)
@@ -541,7 +541,7 @@ impl World {
     }
 
     /// An event for a process, if it is still the one that was meant.
-    fn for_server(&mut self, sid: u8, incarnation: Option<u64>, event: Event) -> Verdict {
+    fn for_server(&mut self, sid: u8, incarnation: Option<u64>, event: Event) -> CheckResult {
         let Some(server) = self.servers.get_mut(&sid) else {
             return Ok(());
         };

@@ -21,7 +21,7 @@ pub enum StorageError {
     /// A file holds what no server can have written, or lacks what it must hold. Nothing was changed.
     #[error("{} is damaged at offset {offset}: {why}", file.display())]
     Corrupt {
-        /// Which.
+        /// Path of the file.
         file: PathBuf,
         /// Where in it.
         offset: u64,
@@ -31,7 +31,7 @@ pub enum StorageError {
     /// Something that must be there is not. Nothing was changed.
     #[error("{} is missing: {why}", path.display())]
     Missing {
-        /// What.
+        /// Path of the file or directory.
         path: PathBuf,
         /// Why it is needed, and what to do.
         why: String,
@@ -41,7 +41,7 @@ pub enum StorageError {
         "{} is in the wrong directory: {why}", file.display()
     )]
     Misplaced {
-        /// Which.
+        /// Path of the file.
         file: PathBuf,
         /// Where it should be.
         why: String,
@@ -71,7 +71,7 @@ pub enum StorageError {
     /// An epoch file cannot be right. Nothing was changed.
     #[error("{}: {why}", file.display())]
     Epochs {
-        /// Which.
+        /// Path of the file.
         file: PathBuf,
         /// In which way.
         why: String,

@@ -239,8 +239,8 @@ fn held<F: Fs>(
     if zxid.counter() > 0 || compression.is_some() {
         return Ok(zxid);
     }
-    let told = reader::last_txn(fs, path)?;
-    Ok(told.filter(|told| *told < zxid).unwrap_or(zxid))
+    let reported = reader::last_txn(fs, path)?;
+    Ok(reported.filter(|reported| *reported < zxid).unwrap_or(zxid))
 }
 
 fn load<F: Fs>(

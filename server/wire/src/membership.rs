@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_above_254_are_good_as_long_as_sessions_can_be_told_apart() {
+    fn ids_above_254_are_good_as_long_as_sessions_can_be_distinguished() {
         let check = |ids: &[i64]| {
             let lines = ids.iter().map(|id| format!("server.{id}=a:1:2\n"));
             let members = Membership::parse(&lines.collect::<String>()).unwrap();

@@ -15,10 +15,10 @@ use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Reader, Writer};
 pub use comparison::Comparison;
 pub use heartbeat::Heartbeat;
-pub use records::{ForwardedRequest, HandOver, LearnerInfo, PROTOCOL_VERSION};
+pub use records::{ForwardedRequest, LearnerInfo, PROTOCOL_VERSION, Transfer};
 
-/// Number of [`Packet::HandOver`]; Apache has none above 19.
-const HAND_OVER: i32 = 1101;
+/// Number of [`Packet::Transfer`]; Apache has none above 19.
+const TRANSFER: i32 = 1101;
 
 /// Number of [`Packet::Comparison`].
 const COMPARISON: i32 = 1102;
@@ -56,14 +56,14 @@ pub enum Packet {
     },
     /// 6 from a learner: does this session live, and may it move to me?
     Revalidate {
-        /// Which.
+        /// Id of the session.
         session: SessionId,
         /// The client's time-out, ms.
         timeout_ms: i32,
     },
     /// 6 from the leader.
     Revalidated {
-        /// Which.
+        /// Id of the session.
         session: SessionId,
         /// The answer.
         valid: bool,
@@ -112,8 +112,8 @@ pub enum Packet {
         /// Epoch of the last leader that it acknowledged.
         current_epoch: Option<Epoch>,
     },
-    /// 1101, ours: passing on the lead.
-    HandOver(HandOver),
+    /// 1101, ours: transferring the leadership.
+    Transfer(Transfer),
     /// 1102, ours: whose data is right.
     Comparison(Comparison),
     /// 1103, ours: a sign of life; only said to servers that announced to understand it.
@@ -230,9 +230,9 @@ impl Packet {
                 let data = Bytes::copy_from_slice(&epoch.to_be_bytes());
                 (18, last_zxid.to_wire(), Some(data), None)
             }
-            Self::HandOver(step) => {
+            Self::Transfer(step) => {
                 let (zxid, data) = step.parts();
-                (HAND_OVER, zxid.to_wire(), Some(data), None)
+                (TRANSFER, zxid.to_wire(), Some(data), None)
             }
             Self::Comparison(step) => {
                 let (zxid, data) = step.parts();
@@ -331,8 +331,8 @@ impl Packet {
                 last_zxid: zxid,
                 current_epoch: epoch_of(reader()?.i32()?),
             },
-            (HAND_OVER, _) => match HandOver::decode(zxid, reader()?)? {
-                Some(step) => Self::HandOver(step),
+            (TRANSFER, _) => match Transfer::decode(zxid, reader()?)? {
+                Some(step) => Self::Transfer(step),
                 None => Self::Unknown { kind },
             },
             (COMPARISON, _) => match Comparison::decode(zxid, reader()?)? {
@@ -440,7 +440,7 @@ mod tests {
             accepted_epoch: Epoch(3),
             sid: Sid(1),
             config_version: 0x1_0000_0000,
-            hands_over: false,
+            supports_transfer: false,
             heartbeats: false,
         };
         let request = ForwardedRequest {
@@ -508,18 +508,18 @@ mod tests {
 
     #[test]
     fn what_only_our_servers_read_stands_behind_what_apache_reads() {
-        let info = |hands_over, heartbeats| LearnerInfo {
+        let info = |supports_transfer, heartbeats| LearnerInfo {
             accepted_epoch: Epoch(3),
             sid: Sid(1),
             config_version: 7,
-            hands_over,
+            supports_transfer,
             heartbeats,
         };
         let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
         assert_eq!((short.len(), long.len()), (20, 28));
         assert!(long.starts_with(&short));
-        for (hands_over, heartbeats) in [(true, true), (true, false), (false, true)] {
-            let info = info(hands_over, heartbeats);
+        for (supports_transfer, heartbeats) in [(true, true), (true, false), (false, true)] {
+            let info = info(supports_transfer, heartbeats);
             round_trip(Packet::FollowerInfo(info.clone()), From::Learner);
             round_trip(Packet::ObserverInfo(info), From::Learner);
         }

@@ -28,7 +28,7 @@ pub const SNAP_SIGNATURE: &str = "BenWasHere";
 pub enum SnapshotItem {
     /// A session and its time-out in ms.
     Session {
-        /// Which.
+        /// Id of the session.
         id: SessionId,
         /// Negotiated time-out, ms.
         timeout_ms: i32,

@@ -83,9 +83,9 @@ pub enum CreateKind {
     Persistent,
     /// Tied to the session, type 1 or 15.
     Ephemeral,
-    /// Swept when it had children and has none, type 19.
+    /// Deleted when it had children and has none, type 19.
     Container,
-    /// Swept after its time, type 21; ms.
+    /// Deleted after its time, type 21; ms.
     Ttl(i64),
 }
 
@@ -128,14 +128,14 @@ pub enum TxnBody {
     Create(CreateTxn),
     /// delete or deleteContainer.
     Delete {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Type 20 instead of 2.
         container: bool,
     },
     /// setData or reconfig.
     SetData {
-        /// What.
+        /// Path of the node.
         path: String,
         /// `None` is null.
         data: Option<Bytes>,
@@ -146,7 +146,7 @@ pub enum TxnBody {
     },
     /// setACL.
     SetAcl {
-        /// What.
+        /// Path of the node.
         path: String,
         /// The resolved list.
         acl: Option<Vec<Acl>>,
@@ -155,7 +155,7 @@ pub enum TxnBody {
     },
     /// check, only inside a multi.
     Check {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Current version + 1, as Apache writes it.
         version: i32,
@@ -361,7 +361,7 @@ fn decode_multi(r: &mut Reader) -> Result<Vec<TxnBody>, DecodeError> {
 pub struct Txn {
     /// Who, when, which.
     pub header: TxnHeader,
-    /// What.
+    /// The change itself.
     pub body: TxnBody,
     /// Digest of the tree after it; `None` on error transactions and when digests are off.
     pub digest: Option<u64>,

@@ -21,7 +21,7 @@ pub struct Summary<'a> {
 /// What one kind of server did.
 #[derive(Debug)]
 pub struct Rounds<'a> {
-    /// Which.
+    /// Its kind.
     pub kind: Kind,
     /// The median of each figure.
     pub medians: Figures,

@@ -15,7 +15,7 @@ const BRIEF: [Figure; 8] = [
     Figure::Rate,
     Figure::P50,
     Figure::P99,
-    Figure::LastTold,
+    Figure::LastReported,
     Figure::Memory,
     Figure::NodeMemory,
     Figure::SessionMemory,

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::bench::figure::{Figure, Outcome};
 use crate::bench::fleet::{Fleet, Turn};
-use crate::bench::generator::{Generator, Pace, Until};
+use crate::bench::generator::{Generator, Schedule, Until};
 use crate::bench::measure::{Meter, latency_chart, measure};
 use crate::bench::record::Record;
 use crate::bench::traffic::{Job, Traffic};
@@ -33,8 +33,8 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let limit = Duration::from_secs(options.limit);
-    let closed = Pace::Closed(options.under_way.unwrap_or(1));
-    let pace = options.rate.map_or(closed, Pace::Open);
+    let closed = Schedule::Closed(options.under_way.unwrap_or(1));
+    let schedule = options.rate.map_or(closed, Schedule::Open);
     let clients = options.clients.first().copied().unwrap_or(CLIENTS);
     let mut outcomes = Vec::new();
     for nodes in options.nodes(NODES) {
@@ -44,7 +44,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         let mut generator = Generator::connect(&[at_leader], clients)?;
         let mut traffic = Traffic::new(Job::Set, nodes, options.data);
         let time = options.time(SECONDS);
-        let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, pace, time)?;
+        let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
         outcomes.push(Outcome {
             case: format!("{nodes} nodes, all in sync"),
             figures,
@@ -57,7 +57,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         // Not a scoped thread: a failed request must not wait for the limit.
         let joining = thread::spawn(move || first_write(follower, nodes, limit));
         while !joining.is_finished() {
-            generator.run(&mut traffic, pace, Until::time(SLICE), &mut record)?;
+            generator.run(&mut traffic, schedule, Until::time(SLICE), &mut record)?;
         }
         let took = joining.join().map_err(|_| anyhow!("a client panicked"))??;
         let mut figures = meter.figures(&mut fleet, &record)?;

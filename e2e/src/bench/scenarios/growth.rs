@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use crate::bench::figure::{Chart, Figure, Line, Outcome};
 use crate::bench::fleet::{Fleet, Turn, Usage};
-use crate::bench::generator::{Generator, Pace, Until};
+use crate::bench::generator::{Generator, Schedule, Until};
 use crate::bench::measure::{Meter, latency_chart, mib};
 use crate::bench::record::Record;
 use crate::bench::traffic::{Job, Traffic};
@@ -59,7 +59,7 @@ pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
     let clients = clients.first().copied().unwrap_or(growth.clients);
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
     let mut traffic = Traffic::new(Job::Create, 0, options.data);
-    let pace = Pace::Closed(options.under_way.unwrap_or(growth.under_way));
+    let schedule = Schedule::Closed(options.under_way.unwrap_or(growth.under_way));
     let empty = fleet.usage()?;
     let end = Instant::now() + Duration::from_secs(options.limit);
     let mut way = Way::default();
@@ -73,7 +73,7 @@ pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
             let began = Instant::now();
             let time = end.saturating_duration_since(began);
             let until = Until { time, requests };
-            generator.run(&mut traffic, pace, until, &mut record)?;
+            generator.run(&mut traffic, schedule, until, &mut record)?;
             if Instant::now() >= end {
                 let (nodes, limit) = (traffic.nodes, options.limit);
                 bail!("only {nodes} nodes were created in the {limit} s that --limit allows");

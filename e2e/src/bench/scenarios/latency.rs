@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 
 use crate::bench::figure::Outcome;
 use crate::bench::fleet::{Fleet, Turn};
-use crate::bench::generator::{Generator, Pace};
+use crate::bench::generator::{Generator, Schedule};
 use crate::bench::measure::measure;
 use crate::bench::traffic::{Job, Traffic};
 
@@ -34,9 +34,10 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         for (place, address) in &places {
             let mut generator = Generator::connect(&[*address], 1)?;
             let mut traffic = Traffic::new(job, nodes, options.data);
-            let (pace, time) = (Pace::Closed(1), options.time(5));
-            let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, pace, time)
-                .with_context(|| format!("{name} {place}"))?;
+            let (schedule, time) = (Schedule::Closed(1), options.time(5));
+            let (figures, charts) =
+                measure(&mut fleet, &mut generator, &mut traffic, schedule, time)
+                    .with_context(|| format!("{name} {place}"))?;
             outcomes.push(Outcome {
                 case: format!("{name} {place}"),
                 figures,

@@ -1,4 +1,4 @@
-//! What is measured, one file for each kind of story.
+//! What is measured, one file for each kind of scenario.
 
 pub mod failover;
 pub mod growth;

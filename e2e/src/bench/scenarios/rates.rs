@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::bench::figure::Outcome;
 use crate::bench::fleet::{Fleet, Turn};
-use crate::bench::generator::{Generator, Pace};
+use crate::bench::generator::{Generator, Schedule};
 use crate::bench::measure::measure;
 use crate::bench::traffic::{Job, Traffic};
 
@@ -23,13 +23,16 @@ pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
         let mut traffic = Traffic::new(job, nodes, options.data);
         for clients in options.clients(&[1, 10, 100]) {
             let under_way = options.under_way.unwrap_or(1);
-            let pace = options.rate.map_or(Pace::Closed(under_way), Pace::Open);
+            let schedule = options
+                .rate
+                .map_or(Schedule::Closed(under_way), Schedule::Open);
             let mut generator = Generator::connect(&fleet.addresses(), clients)?;
             let time = options.time(5);
-            let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, pace, time)?;
-            let case = match pace {
-                Pace::Closed(under_way) => format!("{clients} x {under_way}"),
-                Pace::Open(rate) => format!("{clients} at {rate}/s"),
+            let (figures, charts) =
+                measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
+            let case = match schedule {
+                Schedule::Closed(under_way) => format!("{clients} x {under_way}"),
+                Schedule::Open(rate) => format!("{clients} at {rate}/s"),
             };
             outcomes.push(Outcome {
                 case: of_nodes(case, options.nodes.len(), nodes),

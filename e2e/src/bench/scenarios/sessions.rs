@@ -62,7 +62,7 @@ fn rest(generator: &mut Generator) -> Result<()> {
     }
     generator.write_all()?;
     let end = generator.now().saturating_add(nanos(REST));
-    let mut told = Vec::new();
-    while generator.turn(end, &mut told)? < end {}
+    let mut reported = Vec::new();
+    while generator.turn(end, &mut reported)? < end {}
     Ok(())
 }

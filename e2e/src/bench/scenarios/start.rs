@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::bench::figure::{Figure, Outcome};
 use crate::bench::fleet::{Fleet, Turn};
-use crate::bench::generator::{Generator, Pace, Until};
+use crate::bench::generator::{Generator, Schedule, Until};
 use crate::bench::measure::mib;
 use crate::bench::record::Record;
 use crate::bench::traffic::{Job, Traffic};
@@ -72,7 +72,7 @@ fn log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<
         requests: transactions,
     };
     let mut record = Record::new(Duration::from_secs(1))?;
-    generator.run(&mut traffic, Pace::Closed(50), until, &mut record)
+    generator.run(&mut traffic, Schedule::Closed(50), until, &mut record)
 }
 
 /// Waits until a server serves this node.

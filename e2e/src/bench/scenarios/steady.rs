@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::bench::figure::Outcome;
 use crate::bench::fleet::{Fleet, Turn};
-use crate::bench::generator::{Generator, Pace};
+use crate::bench::generator::{Generator, Schedule};
 use crate::bench::measure::measure;
 use crate::bench::traffic::{Job, Traffic};
 
@@ -29,8 +29,9 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         for clients in options.clients(&[CLIENTS]) {
             let mut generator = Generator::connect(&fleet.addresses(), clients)?;
             let mut traffic = Traffic::new(Job::Set, nodes, options.data);
-            let (pace, time) = (Pace::Open(rate), options.time(SECONDS));
-            let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, pace, time)?;
+            let (schedule, time) = (Schedule::Open(rate), options.time(SECONDS));
+            let (figures, charts) =
+                measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
             outcomes.push(Outcome {
                 case: format!("{nodes} nodes, {clients} at {rate}/s"),
                 figures,

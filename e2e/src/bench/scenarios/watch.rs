@@ -42,7 +42,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
             last.push(change(&mut generator, &mut record)?);
         }
         let mut figures = meter.figures(&mut fleet, &record)?;
-        figures.push((Figure::LastTold, median(&last)));
+        figures.push((Figure::LastReported, median(&last)));
         outcomes.push(Outcome {
             case: format!("{clients} watch"),
             figures,
@@ -69,18 +69,21 @@ fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
     let data = b"changed";
     generator.put(watching, &Request::Set { path: PATH, data }, due)?;
     generator.write_all()?;
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let mut left = watching;
     let mut last = due;
     let end = due.saturating_add(nanos(LIMIT));
     while left > 0 || generator.under_way() > 0 {
-        if generator.turn(end, &mut told)? >= end {
+        if generator.turn(end, &mut reported)? >= end {
             bail!("{left} of {watching} clients were not told of a change");
         }
-        for told in told.iter().filter(|told| told.heard == Heard::Event) {
-            record.reply(due, told.at)?;
+        for reported in reported
+            .iter()
+            .filter(|reported| reported.heard == Heard::Event)
+        {
+            record.reply(due, reported.at)?;
             left -= 1;
-            last = told.at;
+            last = reported.at;
         }
     }
     Ok(Duration::from_nanos(last - due).as_secs_f64() * 1000.0)

@@ -11,8 +11,8 @@ use super::observers::role;
 use super::plugin::plugin;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use crate::kube::connect;
 use crate::kube::object_store::RefusingStore;
-use crate::kube::reach;
 use crate::kube::s3::{BUCKET, S3};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::client::flags;
@@ -204,7 +204,7 @@ pub(super) fn begin(zke: &Zke<'_>, voters: i32, place: &Value) -> Result<()> {
 
 /// Writes through the client Service; returns the tree as it is then.
 fn write(zke: &Zke<'_>) -> Result<Tree> {
-    let mut client = reach::client(zke.client_address()?)?;
+    let mut client = connect::client(zke.client_address()?)?;
     client.create("/kept", b"", flags::PERSISTENT)?;
     for number in 0..NODES {
         client.create(&format!("/kept/{number}"), b"data", flags::PERSISTENT)?;
@@ -219,7 +219,7 @@ fn read(zke: &Zke<'_>) -> Result<Tree> {
     let pods: Result<Vec<_>> = pods
         .iter()
         .filter(|pod| role(pod) == Some("voter"))
-        .map(|pod| reach::pod(pod, CLIENT_PORT))
+        .map(|pod| connect::pod(pod, CLIENT_PORT))
         .collect();
     let mut trees = tree::read_all(&pods?)?;
     for tree in &mut trees {

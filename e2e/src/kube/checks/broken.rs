@@ -75,8 +75,8 @@ fn one(bench: &Bench<'_>, case: &Case) -> Result<String> {
         let ready = condition(&object, "Ready");
         let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
         let text = text.unwrap_or_default();
-        let told = text.contains(case.says);
-        told.then(|| text.to_owned()).ok_or(text.to_owned())
+        let reported = text.contains(case.says);
+        reported.then(|| text.to_owned()).ok_or(text.to_owned())
     })?;
     let calm = Instant::now();
     while calm.elapsed() < CALM {

@@ -34,7 +34,7 @@ pub(super) struct Said {
 
 /// Breaks pods in five ways.
 pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (field, value, said) in [
         (
             "/spec/image",
@@ -71,12 +71,12 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
         let applied = Instant::now();
         let began = new_pod_exists(bench, &before)?;
         let left = SAID_LIMIT.saturating_sub(applied.elapsed());
-        told.push(wait_said(&bench.zke, &said, left, began)?);
+        reported.push(wait_said(&bench.zke, &said, left, began)?);
         as_before(bench)?;
     }
-    told.push(a_secret_is_missing(bench)?);
-    told.push(two_voters_share_a_zone(bench)?);
-    Ok(told.join("\n      "))
+    reported.push(a_secret_is_missing(bench)?);
+    reported.push(two_voters_share_a_zone(bench)?);
+    Ok(reported.join("\n      "))
 }
 
 /// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
@@ -143,11 +143,11 @@ pub(super) fn container_before_the_server(bench: &Bench<'_>) -> Result<String> {
         reason: "ContainerCrashing",
         words: &["container beside"],
     };
-    let told = wait_said(&bench.zke, &said, SAID_LIMIT * 2, began)?;
+    let reported = wait_said(&bench.zke, &said, SAID_LIMIT * 2, began)?;
     patch_set(bench, &json!([{ "op": "remove", "path": first }]))?;
     as_before(bench)?;
     same_but_one(bench, &before)?;
-    Ok(format!("{victim}: {told}"))
+    Ok(format!("{victim}: {reported}"))
 }
 
 /// Two of three voters of an ensemble of its own lose their volumes at once.
@@ -179,9 +179,9 @@ pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
             "ZkQuorumLost",
         ],
     };
-    let told = wait_said(&zke, &said, LOST_LIMIT, began);
+    let reported = wait_said(&zke, &said, LOST_LIMIT, began);
     kubectl.run(&["delete", "zke", zke.name, "--namespace", namespace])?;
-    told
+    reported
 }
 
 /// A container that asks for a Secret that is not there.
@@ -197,11 +197,11 @@ fn a_secret_is_missing(bench: &Bench<'_>) -> Result<String> {
         reason: "ContainerNotCreated",
         words: &["e2e-voter-", "CreateContainerConfigError", "nowhere"],
     };
-    let told = wait_said(&bench.zke, &said, SAID_LIMIT, began)?;
+    let reported = wait_said(&bench.zke, &said, SAID_LIMIT, began)?;
     patch_set(bench, &json!([{ "op": "remove", "path": field }]))?;
     as_before(bench)?;
     same_but_one(bench, &before)?;
-    Ok(told)
+    Ok(reported)
 }
 
 /// A voter has to leave its zone with an empty volume, and comes back by what the condition says.
@@ -214,10 +214,10 @@ fn two_voters_share_a_zone(bench: &Bench<'_>) -> Result<String> {
         words: &["e2e-voter-", "kubectl delete pod"],
     };
     let began = Instant::now();
-    let told = move_away(bench, &victim)
+    let reported = move_away(bench, &victim)
         .and_then(|()| wait_said(&bench.zke, &said, REPLACED_LIMIT, began));
     bench.zke.kubectl.run(&["uncordon", &node])?;
-    let told = told?;
+    let reported = reported?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     move_away(bench, &victim)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
@@ -231,7 +231,7 @@ fn two_voters_share_a_zone(bench: &Bench<'_>) -> Result<String> {
     let object = bench.zke.get()?;
     let spread = condition(&object, "ZoneFaultTolerant").and_then(|c| c.get("status"));
     ensure!(spread == Some(&json!("True")), "{ZONE}: {spread:?}");
-    Ok(told)
+    Ok(reported)
 }
 
 /// Deletes the volume of a voter, and the voter, and waits for another pod in its place.
@@ -321,8 +321,9 @@ pub(super) fn wait_said(
         };
         let (reason, message) = (text("reason"), text("message"));
         let all = said.words.iter().all(|word| message.contains(word));
-        let told = reason == said.reason && all;
-        told.then(|| message.clone())
+        let reported = reason == said.reason && all;
+        reported
+            .then(|| message.clone())
             .ok_or(format!("{reason}: {message}"))
     })?;
     Ok(format!(

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Bench, READY_LIMIT};
 use crate::kube::install::helm;
 use crate::kube::zke::{Zke, pod_name};
-use crate::kube::{reach, repository_file};
+use crate::kube::{connect, repository_file};
 use crate::peers::client::flags;
 use crate::peers::wait_for;
 
@@ -61,7 +61,7 @@ pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
         command.args(["test", RELEASE, "--namespace", NAMESPACE, "--timeout", "3m"]);
     })?;
     ensure!(tested.contains("Succeeded"), "{tested}");
-    let mut client = reach::client(zke.client_address()?)?;
+    let mut client = connect::client(zke.client_address()?)?;
     client.create("/kept", b"data", flags::PERSISTENT)?;
     client.close()?;
     helm(kubectl, |command| {
@@ -78,7 +78,7 @@ pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
     ensure!(volumes == 1, "{volumes} volumes are there");
     install("renamed", &["--set", &format!("name={RELEASE}")])?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let (kept, _) = reach::client(zke.client_address()?)?.get("/kept", false)?;
+    let (kept, _) = connect::client(zke.client_address()?)?.get("/kept", false)?;
     ensure!(kept.as_deref() == Some(b"data"), "/kept has {kept:?}");
     kubectl.run(&["delete", "namespace", NAMESPACE])?;
     Ok("written and read by helm test; a release of another name has the data".to_owned())

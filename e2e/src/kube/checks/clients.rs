@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 
 use super::{ADMIN_PORT, Bench, CLIENT_PORT};
-use crate::kube::{reach, zke};
+use crate::kube::{connect, zke};
 use crate::peers::client::flags;
 use crate::peers::{admin, programs, tree, wait_for};
 
 /// How long followers may take to catch up when nothing is written.
-const LEVEL_LIMIT: Duration = Duration::from_secs(10);
+const SYNC_LIMIT: Duration = Duration::from_secs(10);
 
 impl Bench<'_> {
     /// The client Service.
@@ -24,7 +24,10 @@ impl Bench<'_> {
     pub(super) fn pods(&self) -> Result<Vec<(String, SocketAddr, SocketAddr)>> {
         let pods = self.zke.pods()?;
         let addresses = |pod| {
-            let (client, admin) = (reach::pod(pod, CLIENT_PORT)?, reach::pod(pod, ADMIN_PORT)?);
+            let (client, admin) = (
+                connect::pod(pod, CLIENT_PORT)?,
+                connect::pod(pod, ADMIN_PORT)?,
+            );
             Ok((zke::pod_name(pod), client, admin))
         };
         pods.iter().map(addresses).collect()
@@ -43,7 +46,7 @@ pub(super) fn work_through_the_service(bench: &Bench<'_>) -> Result<String> {
 
 /// What was written through the Service is read from each pod, and the digests are equal.
 pub(super) fn same_data_on_every_pod(bench: &Bench<'_>) -> Result<String> {
-    let mut client = reach::client(bench.service()?)?;
+    let mut client = connect::client(bench.service()?)?;
     match client.create("/level", b"", flags::PERSISTENT) {
         Ok(_) => {}
         Err(error) if error.code() == Some(-110) => {}
@@ -78,7 +81,7 @@ pub(super) fn same_data_on_every_pod(bench: &Bench<'_>) -> Result<String> {
 /// Waits until all pods are at the same zxid, and gives the digest that all have there.
 pub(super) fn equal_digests(bench: &Bench<'_>) -> Result<String> {
     let pods = bench.pods()?;
-    let all = wait_for("pods at one zxid", LEVEL_LIMIT, || {
+    let all = wait_for("pods at one zxid", SYNC_LIMIT, || {
         let mut all = Vec::new();
         for (name, _, address) in &pods {
             let status = admin::status(*address).map_err(|e| format!("{name}: {e:#}"))?;

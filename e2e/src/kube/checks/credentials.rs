@@ -15,7 +15,7 @@ use super::settings::BROUGHT_LIMIT;
 use super::{ADMIN_PORT, Bench, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
-use crate::kube::{Kubectl, OPERATOR_NAMESPACE, reach};
+use crate::kube::{Kubectl, OPERATOR_NAMESPACE, connect};
 use crate::peers::wait_for;
 use crate::plain_http;
 
@@ -37,7 +37,7 @@ const KEY_LEN: usize = 32;
 /// Writes another key beside the one that there is, and waits until the servers have what follows from it.
 pub(super) fn operators_key_is_rotated(bench: &Bench<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let lives = bench.zke.lives()?;
+    let instances = bench.zke.instances()?;
     let before = setting(bench, "quorate.operatorDigest")?;
     let load = Load::start(bench.service()?, "/credentials", WRITERS)?;
     let began = Instant::now();
@@ -51,7 +51,7 @@ pub(super) fn operators_key_is_rotated(bench: &Bench<'_>) -> Result<String> {
     let wanted = setting(bench, "quorate.settings.revision")?;
     let pods = bench.zke.pods()?;
     for pod in &pods {
-        let address = reach::pod(pod, ADMIN_PORT)?;
+        let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("{} to know the new password", pod_name(pod));
         wait_for(&what, BROUGHT_LIMIT, || {
             let settings = settings_of(address).map_err(|error| format!("{error:#}"))?;
@@ -62,7 +62,10 @@ pub(super) fn operators_key_is_rotated(bench: &Bench<'_>) -> Result<String> {
     }
     let took = began.elapsed();
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    ensure!(bench.zke.lives()? == lives, "a server was restarted");
+    ensure!(
+        bench.zke.instances()? == instances,
+        "a server was restarted"
+    );
     let gap = load.longest_gap_since(began);
     let acknowledged = load.finish()?;
     check_all_there(bench, &acknowledged)?;

@@ -18,9 +18,9 @@ use super::faults::check_writes;
 use super::plugin::plugin;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::locks::Locks;
-use crate::kube::reach;
 use crate::kube::s3::{S3, StoreFault};
 use crate::kube::small_disk::volume_of;
 use crate::kube::zke::Zke;
@@ -87,7 +87,7 @@ fn large_tree(bench: &Bench<'_>, place: &Value, mut store: Option<&mut S3>) -> R
     let restored = began.elapsed();
 
     let clients = locks.finish_in_new_sessions()?;
-    let mut client = reach::client(address)?;
+    let mut client = connect::client(address)?;
     ensure!(!safe.is_empty(), "nothing was written");
     check_writes(&mut client, &safe)?;
     let missing = written
@@ -133,12 +133,12 @@ fn lasting_address(zke: &Zke<'_>) -> Result<SocketAddr> {
         "spec": { "selector": of_clients.pointer("/spec/selector"), "ports": [{ "port": CLIENT_PORT }] },
     });
     zke.kubectl.apply(zke.namespace, &service)?;
-    reach::service(zke.kubectl, zke.namespace, &name, CLIENT_PORT)
+    connect::service(zke.kubectl, zke.namespace, &name, CLIENT_PORT)
 }
 
 fn fill(address: SocketAddr) -> Result<()> {
     let create = |path: String| create_op(&path, &[b'x'; 100]);
-    let mut client = reach::client(address)?;
+    let mut client = connect::client(address)?;
     client.create("/large", b"", flags::PERSISTENT)?;
     for parent in (0..FAN_OUT).map(|number| format!("/large/{number}")) {
         let children = (0..FAN_OUT).map(|number| format!("{parent}/{number}"));
@@ -175,7 +175,7 @@ pub(super) fn restore_is_exact_or_refused(bench: &Bench<'_>) -> Result<String> {
         zke.kubectl.apply(zke.namespace, &manifest)?;
         zke.wait_ready(bench.progress, READY_LIMIT)?;
         wait_proven(&zke, UPLOADED_LIMIT)?;
-        let mut client = reach::client(zke.client_address()?)?;
+        let mut client = connect::client(zke.client_address()?)?;
         client.create("/counter", b"", flags::PERSISTENT)?;
         let mut stats = Vec::new();
         for _ in 0..100 {
@@ -197,7 +197,7 @@ pub(super) fn restore_is_exact_or_refused(bench: &Bench<'_>) -> Result<String> {
             set(&mut from, field, json!(point))?;
             begin(&zke, 1, &from)?;
             zke.wait_ready(bench.progress, READY_LIMIT)?;
-            let (_, found) = reach::client(zke.client_address()?)?.get("/counter", false)?;
+            let (_, found) = connect::client(zke.client_address()?)?.get("/counter", false)?;
             ensure!(
                 found == *expected,
                 "at {point}: {found:?}, not {expected:?}"

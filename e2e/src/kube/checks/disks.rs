@@ -1,5 +1,5 @@
 //! A voter loses its volume with its pod, each of them in turn and the leader among them: it comes back
-//! empty, is brought level before it votes, and nothing acknowledged is lost.
+//! empty, is synchronized before it votes, and nothing acknowledged is lost.
 
 use std::time::{Duration, Instant};
 
@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::{ADMIN_PORT, Bench, READY_LIMIT};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::{self, pod_name};
 use crate::peers::{admin, wait_for};
 
@@ -102,7 +102,7 @@ fn uid(bench: &Bench<'_>, kind: &str, name: &str) -> Result<String> {
 /// The one that came back has the vote that it had, and there is no other.
 fn same_members(bench: &Bench<'_>) -> Result<()> {
     for pod in bench.zke.pods()? {
-        let status = admin::status(reach::pod(&pod, ADMIN_PORT)?)?;
+        let status = admin::status(connect::pod(&pod, ADMIN_PORT)?)?;
         ensure!(
             status.config.voters == [1, 2, 3],
             "{} knows the voters {:?}",

@@ -12,11 +12,11 @@ use super::refusals::set;
 use super::restarts::is_ready;
 use super::{ADMIN_PORT, Bench, READY_LIMIT, as_before, manifest};
 use crate::cluster::{foreign_kubeconfig, lost};
-use crate::kube::reach;
+use crate::kube::connect;
 use crate::kube::zke::{condition, pod_name, uids};
 use crate::peers::{admin, wait_for};
 
-/// How long there may be no leader when the lead is passed on.
+/// How long there may be no leader when the leadership is transferred.
 const PLANNED_LIMIT: Duration = Duration::from_millis(200);
 
 /// How long there may be no leader when its node is lost: followers miss its heartbeats after two seconds.
@@ -141,7 +141,7 @@ fn lose(bench: &Bench<'_>, of_leader: bool) -> Result<Duration> {
     let stay: Vec<_> = pods.into_iter().filter(stays).collect();
     let addresses = stay
         .iter()
-        .map(|pod| Ok((pod_name(pod), reach::pod(pod, ADMIN_PORT)?)));
+        .map(|pod| Ok((pod_name(pod), connect::pod(pod, ADMIN_PORT)?)));
     let addresses = addresses.collect::<Result<Vec<_>>>()?;
     let mut watch = Watch::begin(bench)?;
     let epoch = watch.epoch;

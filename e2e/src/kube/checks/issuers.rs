@@ -8,10 +8,10 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::refusals::set;
-use super::tls::{SECURE_PORT, SESSION, trust};
+use super::tls::{SECURE_PORT, SESSION, client_trusting};
 use super::{Bench, READY_LIMIT, manifest};
 use crate::kube::authority::Authority;
-use crate::kube::reach;
+use crate::kube::connect;
 use crate::kube::zke::{Zke, condition};
 use crate::peers::{Client, wait_for};
 
@@ -24,8 +24,8 @@ const REQUEST: &str = "issued-tls-issued";
 /// A name of the listener that only the spec says.
 const HOST: &str = "zk.example.com";
 
-/// Life of the certificate.
-const LIFE: Duration = Duration::from_secs(90 * 86_400);
+/// Lifetime of the certificate.
+const LIFETIME: Duration = Duration::from_secs(90 * 86_400);
 
 /// Until the operator has looked again.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -62,13 +62,13 @@ pub(super) fn issuer_signs(bench: &Bench<'_>) -> Result<String> {
     wait_for_reason(&zke, "Issuing")?;
     ensure!(names.iter().any(|name| name == HOST), "{names:?}");
     let authority = Authority::new()?;
-    let secret = authority.secret(REQUEST, names, Duration::ZERO, LIFE)?;
+    let secret = authority.secret(REQUEST, names, Duration::ZERO, LIFETIME)?;
     zke.kubectl.apply(zke.namespace, &secret)?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
     wait_for_reason(&zke, "Issued")?;
     let service = format!("{ENSEMBLE}-listener-edge");
-    let address = reach::service(zke.kubectl, zke.namespace, &service, SECURE_PORT)?;
-    let trusted = trust(&authority.pem)?;
+    let address = connect::service(zke.kubectl, zke.namespace, &service, SECURE_PORT)?;
+    let trusted = client_trusting(&authority.pem)?;
     let mut client = wait_for("the listener", LIMIT, || {
         let client = Client::connect_tls(address, SESSION, Arc::clone(&trusted), HOST);
         client.map_err(|error| error.to_string())

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::{ADMIN_PORT, Bench};
-use crate::kube::reach;
+use crate::kube::connect;
 use crate::kube::zke::uid;
 use crate::peers::admin;
 
@@ -27,7 +27,7 @@ struct Counted {
 
 impl Counted {
     fn of(pod: &Value) -> Result<Self> {
-        let metrics = admin::metrics(reach::pod(pod, ADMIN_PORT)?)?;
+        let metrics = admin::metrics(connect::pod(pod, ADMIN_PORT)?)?;
         let value = |name: &str| {
             let value = metrics
                 .get(name)

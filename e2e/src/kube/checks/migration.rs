@@ -20,7 +20,7 @@ use crate::kube::lock::Lock;
 use crate::kube::locks::Locks;
 use crate::kube::old_ensemble::{NAME, OldEnsemble, SERVERS};
 use crate::kube::zke::Zke;
-use crate::kube::{OPERATOR_NAMESPACE, install, reach};
+use crate::kube::{OPERATOR_NAMESPACE, connect, install};
 use crate::peers::{apache, four_letter, tree, wait_for};
 
 /// Longest time without a write, where nothing fails.
@@ -101,7 +101,7 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
             .map_err(|error| error.to_string())
     })?;
     bench.progress.say("the old servers serve");
-    let service = reach::service(kubectl, namespace, NAME, CLIENT_PORT)?;
+    let service = connect::service(kubectl, namespace, NAME, CLIENT_PORT)?;
     let lock = Lock::start(service)?;
     let locks = Locks::start(bench.progress, service)?;
     let load = Load::start(service, "/load", 3)?;
@@ -124,7 +124,7 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
     );
 
     let pods = bench.zke.pods()?;
-    let servers = pods.iter().map(|pod| reach::pod(pod, CLIENT_PORT));
+    let servers = pods.iter().map(|pod| connect::pod(pod, CLIENT_PORT));
     for tree in equal_trees(&servers.collect::<Result<Vec<_>>>()?)? {
         let lost = written.keys().find(|path| !tree.contains_key(*path));
         ensure!(lost.is_none(), "{lost:?} is lost");
@@ -146,7 +146,7 @@ fn old_servers(bench: &Bench<'_>) -> Result<Vec<SocketAddr>> {
             .get(bench.zke.namespace, &["pod", &format!("{NAME}-{ordinal}")])
     };
     (0..SERVERS)
-        .map(|ordinal| reach::pod(&pod(ordinal)?, CLIENT_PORT))
+        .map(|ordinal| connect::pod(&pod(ordinal)?, CLIENT_PORT))
         .collect()
 }
 

@@ -12,8 +12,8 @@ use super::faults::check_all_there;
 use super::refusals::set;
 use super::settings::BROUGHT_LIMIT;
 use super::{ADMIN_PORT, Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::{condition, pod_name, uid};
 use crate::peers::{admin, wait_for};
 
@@ -156,7 +156,7 @@ fn spread(bench: &Bench<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
     })?;
     let mut ids = BTreeSet::new();
     for pod in &pods {
-        let status = admin::status(reach::pod(pod, ADMIN_PORT)?)?;
+        let status = admin::status(connect::pod(pod, ADMIN_PORT)?)?;
         let name = pod_name(pod);
         ensure!(status.role == "observer", "{name} is {}", status.role);
         ensure!(
@@ -180,7 +180,7 @@ fn zones_are_shown(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
     let pods = bench.zke.pods()?;
     let mut wanted = BTreeMap::new();
     for pod in &pods {
-        let id = admin::status(reach::pod(pod, ADMIN_PORT)?)?.server_id;
+        let id = admin::status(connect::pod(pod, ADMIN_PORT)?)?.server_id;
         let zone = zones.iter().find(|(_, node)| on(pod, node));
         let zone = zone.with_context(|| format!("{} is on no node", pod_name(pod)))?;
         wanted.insert(id, Some(zone.0.clone()));
@@ -188,7 +188,7 @@ fn zones_are_shown(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
     let voters = voters(bench)?.len();
     let mut most = 0;
     for pod in &pods {
-        let address = reach::pod(pod, ADMIN_PORT)?;
+        let address = connect::pod(pod, ADMIN_PORT)?;
         let what = format!("the zones on the page of {}", pod_name(pod));
         let shown = wait_for(&what, BROUGHT_LIMIT, || {
             let shown = admin::zones(address).map_err(|error| error.to_string())?;
@@ -230,8 +230,8 @@ fn stay_in_zone<'a>(
             endpoints.len() == count && elsewhere == 0,
             "{service} leads to {endpoints:?}"
         );
-        let address = reach::service(kubectl, namespace, &service, CLIENT_PORT)?;
-        let mut client = reach::client(address)?;
+        let address = connect::service(kubectl, namespace, &service, CLIENT_PORT)?;
+        let mut client = connect::client(address)?;
         let path = format!("/observed/{zone}");
         // Ephemeral: gone when the same is asked again.
         client.create(&path, zone.as_bytes(), 1)?;

@@ -1,4 +1,4 @@
-//! `kubectl quorate` on a running ensemble: who leads while a pod is away, the lead passed on to whoever is
+//! `kubectl quorate` on a running ensemble: who leads while a pod is away, a leadership transfer to whoever is
 //! asked for while sessions stay, events, and a node written and read through a forwarded port.
 
 use std::process::Command;
@@ -117,7 +117,7 @@ fn shows_who_is_away(bench: &Bench<'_>, leader: &str) -> Result<String> {
     Ok(away)
 }
 
-/// Passes on the lead to the server in this pod while a session is open on each server.
+/// Transfers the leadership to the server in this pod while a session is open on each server.
 fn lead_moves(bench: &Bench<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
     let mut held = bench

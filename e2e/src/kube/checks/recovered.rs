@@ -11,8 +11,8 @@ use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::plugin::plugin;
 use super::{ADMIN_PORT, Bench, as_before};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::{Zke, condition, pod_name, uid, uids};
 use crate::peers::{admin, wait_for};
 
@@ -162,5 +162,5 @@ fn last_zxid(bench: &Bench<'_>, name: &str) -> Result<String> {
     let pods = bench.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) == name);
     let pod = pod.with_context(|| format!("no pod {name}"))?;
-    Ok(admin::status(reach::pod(pod, ADMIN_PORT)?)?.zxid_logged)
+    Ok(admin::status(connect::pod(pod, ADMIN_PORT)?)?.zxid_logged)
 }

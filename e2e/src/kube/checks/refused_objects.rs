@@ -35,7 +35,7 @@ struct Case {
 }
 
 /// Lets one after the other be refused.
-pub(super) fn refused_objects_are_told_of(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn refused_objects_are_reported(bench: &Bench<'_>) -> Result<String> {
     let zones = zones(bench)?;
     let zone = zones.keys().next().context("the nodes have no zone")?;
     let kubectl = bench.zke.kubectl;
@@ -47,18 +47,18 @@ pub(super) fn refused_objects_are_told_of(bench: &Bench<'_>) -> Result<String> {
     };
     kubectl.apply(NAMESPACE, &ensemble())?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for case in invalid_specs().into_iter().chain(limits(zone)) {
         let figures = one(&zke, &case).with_context(|| case.name)?;
-        told.push(format!("{}: {figures}", case.name));
+        reported.push(format!("{}: {figures}", case.name));
         kubectl.apply(NAMESPACE, &ensemble())?;
         zke.wait_ready(bench.progress, READY_LIMIT)?;
     }
     kubectl.run(&["delete", "namespace", NAMESPACE, "--timeout", "60s"])?;
     Ok(format!(
         "{} refusals\n      {}",
-        told.len(),
-        told.join("\n      ")
+        reported.len(),
+        reported.join("\n      ")
     ))
 }
 
@@ -179,9 +179,9 @@ fn one(zke: &Zke<'_>, case: &Case) -> Result<String> {
     let message = wait_for("Degraded to say what is refused", SAID_LIMIT, || {
         let [status, reason, message] = degraded(zke).map_err(|error| error.to_string())?;
         let says = case.says.iter().all(|word| message.contains(word));
-        let told = says && status == "True" && reason == case.reason;
+        let reported = says && status == "True" && reason == case.reason;
         let found = format!("{status}, {reason}: {message}");
-        told.then_some(message).ok_or(found)
+        reported.then_some(message).ok_or(found)
     })?;
     let said = began.elapsed();
     ensure!(

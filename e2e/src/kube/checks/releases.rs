@@ -25,7 +25,7 @@ pub(super) fn chart_is_upgraded(bench: &Bench<'_>) -> Result<String> {
     let images = place.path().join("images.json");
     std::fs::write(&images, values(kubectl)?.to_string())?;
     let (version, before) = chart_before(place.path())?;
-    let lives = bench.zke.lives()?;
+    let instances = bench.zke.instances()?;
     let figures = under_load(bench, "/releases", || {
         remove(kubectl)?;
         again(kubectl, &before, &images, &json!({}))?;
@@ -41,8 +41,11 @@ pub(super) fn chart_is_upgraded(bench: &Bench<'_>) -> Result<String> {
         test(kubectl)?;
         bench.zke.wait_ready(bench.progress, READY_LIMIT)
     })?;
-    let now = bench.zke.lives()?;
-    ensure!(now == lives, "servers were restarted: {lives:?}, {now:?}");
+    let now = bench.zke.instances()?;
+    ensure!(
+        now == instances,
+        "servers were restarted: {instances:?}, {now:?}"
+    );
     Ok(format!(
         "uninstalled, installed as {version}, upgraded, changed, changed back, uninstalled, installed: no server \
          was restarted; {figures}"

@@ -12,8 +12,8 @@ use super::losses::victim;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, as_before, manifest};
 use crate::cluster::{foreign_kubeconfig, lost};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::{condition, pod_name};
 use crate::peers::wait_for;
 
@@ -52,7 +52,7 @@ pub(super) fn lost_voter_is_replaced(bench: &Bench<'_>) -> Result<String> {
         .iter()
         .find(|pod| !on_node(pod))
         .context("a voter on another node")?;
-    let load = Load::start(reach::pod(survivor, CLIENT_PORT)?, "/replaced", WRITERS)?;
+    let load = Load::start(connect::pod(survivor, CLIENT_PORT)?, "/replaced", WRITERS)?;
     load.wait_more(WARM, Duration::from_secs(20))?;
     let began = Instant::now();
     let gone = lost::Lost::new(bench.layout, &node)?;

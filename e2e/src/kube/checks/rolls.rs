@@ -1,5 +1,5 @@
 //! Many rolling restarts of voters and observers under load: by the annotation, by a setting and by a
-//! change of the pods. Each costs one hand-over and nothing else, and only clients of the pod that goes
+//! change of the pods. Each costs one leadership transfer and nothing else, and only clients of the pod that goes
 //! notice.
 
 use std::time::{Duration, Instant};
@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::loyal::Loyal;
 use super::observers::{Zones, role, with_observers, zones};
+use super::pinned_clients::PinnedClients;
 use super::refusals::set;
 use super::restarts::is_ready;
 use super::{ADMIN_PORT, Bench, READY_LIMIT, manifest};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::uids;
 use crate::peers::{admin, wait_for};
 
@@ -62,16 +62,16 @@ fn roll(bench: &Bench<'_>, zones: &Zones, voters: u8) -> Result<String> {
     apply(bench, &wanted)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let load = Load::start(bench.service()?, &format!("/rolled-{voters}"), WRITERS)?;
-    let mut loyal = Loyal::new(bench.service()?);
+    let mut pinned = PinnedClients::new(bench.service()?);
     let began = Instant::now();
     let mut gaps = Vec::new();
     for round in 0..ROUNDS {
-        let gap = one(bench, &mut loyal, &load, &mut wanted, round)
+        let gap = one(bench, &mut pinned, &load, &mut wanted, round)
             .with_context(|| format!("restart {}", round + 1))?;
         gaps.push(gap);
     }
     let took = began.elapsed();
-    let operations = loyal.finish()?;
+    let operations = pinned.finish()?;
     let acknowledged = load.finish()?;
     check_all_there(bench, &acknowledged)?;
     let digest = equal_digests(bench)?;
@@ -93,12 +93,12 @@ fn roll(bench: &Bench<'_>, zones: &Zones, voters: u8) -> Result<String> {
 /// One restart, by one way or another; gives the longest time without a write.
 fn one(
     bench: &Bench<'_>,
-    loyal: &mut Loyal,
+    pinned: &mut PinnedClients,
     load: &Load,
     wanted: &mut Value,
     round: u32,
 ) -> Result<Duration> {
-    let before = uids(&loyal.look(bench)?);
+    let before = uids(&pinned.look(bench)?);
     let epoch = epoch(bench)?;
     let began = Instant::now();
     match round % 3 {
@@ -129,7 +129,7 @@ fn one(
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
         std::thread::sleep(LIST_INTERVAL);
-        let pods = loyal.look(bench).map_err(|error| error.to_string())?;
+        let pods = pinned.look(bench).map_err(|error| error.to_string())?;
         let voters = |pod: &&Value| role(pod) == Some("voter");
         let ready = pods
             .iter()
@@ -151,7 +151,7 @@ fn one(
             .ok_or(format!("{left} to go, {away} away"))
     })?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    loyal.look(bench)?;
+    pinned.look(bench)?;
     let gap = load.longest_gap_since(began);
     ensure!(
         most_away <= 1,
@@ -160,7 +160,7 @@ fn one(
     let elections = self::epoch(bench)? - epoch;
     ensure!(elections == 1, "the epoch changed {elections} times");
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
-    let noticed = loyal.noticed();
+    let noticed = pinned.noticed();
     ensure!(
         noticed.is_empty(),
         "clients noticed: {}",
@@ -176,6 +176,6 @@ fn epoch(bench: &Bench<'_>) -> Result<i64> {
     let pod = pods
         .iter()
         .find(|pod| crate::kube::zke::pod_name(pod) == leader);
-    let address = reach::pod(pod.context("the leader has a pod")?, ADMIN_PORT)?;
+    let address = connect::pod(pod.context("the leader has a pod")?, ADMIN_PORT)?;
     Ok(i64::from(admin::status(address)?.epoch))
 }

@@ -12,8 +12,8 @@ use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use crate::kube::connect;
 use crate::kube::load::Load;
-use crate::kube::reach;
 use crate::kube::zke::{condition, pod_name};
 use crate::peers::wait_for;
 
@@ -31,7 +31,7 @@ const GAP_LIMIT: Duration = Duration::from_secs(3);
 /// Changes two of them under load, then to a value that servers refuse, and back.
 pub(super) fn settings_come_without_a_restart(bench: &Bench<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = bench.zke.lives()?;
+    let before = bench.zke.instances()?;
     let load = Load::start(bench.service()?, "/settings", WRITERS)?;
     let began = Instant::now();
     apply(
@@ -43,14 +43,14 @@ pub(super) fn settings_come_without_a_restart(bench: &Bench<'_>) -> Result<Strin
     all_answer(bench, "ruok", "not in the whitelist")?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let brought = began.elapsed();
-    ensure!(bench.zke.lives()? == before, "a server was restarted");
+    ensure!(bench.zke.instances()? == before, "a server was restarted");
 
     apply(bench, json!({ "maxClientCnxns": "many" }))?;
     let message = refused(bench)?;
     all_answer(bench, "conf", "\nmaxClientCnxns=77\n")?;
     load.wait_more(100, ANSWER_LIMIT)?;
     ensure!(
-        bench.zke.lives()? == before,
+        bench.zke.instances()? == before,
         "a server was restarted for what it refuses"
     );
 
@@ -58,7 +58,7 @@ pub(super) fn settings_come_without_a_restart(bench: &Bench<'_>) -> Result<Strin
     all_answer(bench, "conf", "\nmaxClientCnxns=60\n")?;
     bench.zke.wait_ready(bench.progress, BROUGHT_LIMIT)?;
     ensure!(
-        bench.zke.lives()? == before,
+        bench.zke.instances()? == before,
         "a server was restarted to heal"
     );
     let gap = load.longest_gap_since(began);
@@ -91,7 +91,7 @@ fn apply(bench: &Bench<'_>, config: Value) -> Result<()> {
 fn all_answer(bench: &Bench<'_>, word: &str, expected: &str) -> Result<()> {
     for pod in bench.zke.pods()? {
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
-        let address = reach::pod(&pod, CLIENT_PORT)?;
+        let address = connect::pod(&pod, CLIENT_PORT)?;
         wait_for(&what, BROUGHT_LIMIT, || {
             let answer = ask(address, word).map_err(|error| format!("{error:#}"))?;
             answer.contains(expected).then_some(()).ok_or(answer)

@@ -10,9 +10,9 @@ use super::backups::{UPLOADED_LIMIT, delete, on_volume, with_name, with_volume};
 use super::plugin::{plugin, refused};
 use super::refusals::set;
 use super::{Bench, READY_LIMIT};
+use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::locks::Locks;
-use crate::kube::reach;
 use crate::kube::zke::Zke;
 use crate::peers::client::{create_op, flags};
 use crate::peers::{tree, wait_for};
@@ -66,7 +66,7 @@ fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
     let at = fill(service)?;
     let before = tree::read(service)?;
     for_all(service, |path| MultiOp::Delete { path, version: -1 })?;
-    let mut client = reach::client(service)?;
+    let mut client = connect::client(service)?;
     for path in ["/orders/queue", "/orders/lock", "/orders"] {
         client.delete(path)?;
     }
@@ -93,7 +93,7 @@ fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
     tree::check_restored(&before, &after, "/orders")?;
     let lost = written.keys().find(|path| !after.contains_key(*path));
     ensure!(lost.is_none(), "{lost:?} is lost");
-    let mut client = reach::client(service)?;
+    let mut client = connect::client(service)?;
     for (path, flags, number) in [
         ("/orders/queue/n-", SEQUENTIAL, NODES),
         ("/orders/lock/n-", flags::EPHEMERAL_SEQUENTIAL, 1),
@@ -113,14 +113,14 @@ fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
 
 /// Creates a queue, and a lock that was held once. Gives the time of the last write.
 fn fill(service: SocketAddr) -> Result<String> {
-    let mut client = reach::client(service)?;
+    let mut client = connect::client(service)?;
     for path in ["/orders", "/orders/queue", "/orders/lock"] {
         client.create(path, b"", flags::PERSISTENT)?;
     }
     client.create("/orders/lock/n-", b"", flags::EPHEMERAL_SEQUENTIAL)?;
     client.close()?;
     for_all(service, |path| create_op(&path, path.as_bytes()))?;
-    let mut client = reach::client(service)?;
+    let mut client = connect::client(service)?;
     let last = client.set("/orders", b"complete")?;
     client.close()?;
     Ok(jiff::Timestamp::from_millisecond(last.mtime)?.to_string())
@@ -128,7 +128,7 @@ fn fill(service: SocketAddr) -> Result<String> {
 
 /// Does an operation for each node of the queue.
 fn for_all(service: SocketAddr, op: impl Fn(String) -> MultiOp) -> Result<()> {
-    let mut client = reach::client(service)?;
+    let mut client = connect::client(service)?;
     for first in (0..NODES).step_by(AT_ONCE) {
         let paths = (first..first + AT_ONCE).map(|n| format!("/orders/queue/n-{n:010}"));
         let results = client.multi(paths.map(&op).collect())?;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
-use crate::kube::reach;
+use crate::kube::connect;
 use crate::kube::zke::{Zke, condition, pod_name};
 use crate::peers::client::flags;
 use crate::peers::{Client, wait_for};
@@ -56,15 +56,15 @@ pub(super) fn certificates_are_renewed(bench: &Bench<'_>) -> Result<String> {
     set(&mut wanted, "/spec/tls", tls)?;
     zke.kubectl.apply(zke.namespace, &wanted)?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let trusted = trust(&authorities(&zke)?)?;
+    let trusted = client_trusting(&authorities(&zke)?)?;
     work_through_the_service(&zke, &trusted)?;
     let before = shown_by_all(&zke, &trusted)?;
-    let lives = zke.lives()?;
+    let instances = zke.instances()?;
     let mut held = hold(&zke, &trusted)?;
     let took = replace(&zke, &trusted, &before, &mut held)?;
     ensure!(
-        zke.lives()? == lives,
-        "servers were restarted for it: {lives:?}"
+        zke.instances()? == instances,
+        "servers were restarted for it: {instances:?}"
     );
     zke.wait_ready(bench.progress, READY_LIMIT)?;
     let object = zke.get()?;
@@ -97,7 +97,7 @@ fn authorities(zke: &Zke<'_>) -> Result<String> {
 }
 
 /// A client that trusts these authorities and shows no certificate.
-pub(super) fn trust(pem: &str) -> Result<Arc<ClientConfig>> {
+pub(super) fn client_trusting(pem: &str) -> Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     for authority in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         roots.add(authority?)?;
@@ -115,7 +115,7 @@ pub(super) fn trust(pem: &str) -> Result<Arc<ClientConfig>> {
 fn work_through_the_service(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<()> {
     let service = format!("{ENSEMBLE}-client");
     let name = format!("{service}.{}.svc", zke.namespace);
-    let address = |port| reach::service(zke.kubectl, zke.namespace, &service, port);
+    let address = |port| connect::service(zke.kubectl, zke.namespace, &service, port);
     let secure = address(SECURE_PORT)?;
     let mut client = wait_for("the Service", CONNECT_LIMIT, || {
         let client = Client::connect_tls(secure, SESSION, Arc::clone(trusted), &name);
@@ -160,7 +160,7 @@ fn shown_by_all(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     for pod in zke.pods()? {
         for port in [SECURE_PORT, ELECTION_PORT] {
-            let address = reach::pod(&pod, port)?;
+            let address = connect::pod(&pod, port)?;
             let shown = shown(address, &host(zke, &pod), trusted);
             all.push(shown.with_context(|| format!("{} on port {port}", pod_name(&pod)))?);
         }
@@ -181,7 +181,7 @@ fn host(zke: &Zke<'_>, pod: &Value) -> String {
 /// Opens a session with each server.
 fn hold(zke: &Zke<'_>, trusted: &Arc<ClientConfig>) -> Result<Vec<Client>> {
     let open = |pod: &Value| -> Result<Client> {
-        let address = reach::pod(pod, SECURE_PORT)?;
+        let address = connect::pod(pod, SECURE_PORT)?;
         let name = host(zke, pod);
         let client = Client::connect_tls(address, SESSION, Arc::clone(trusted), &name);
         client.with_context(|| pod_name(pod))
@@ -220,14 +220,14 @@ fn replace(
     }
     let known = authorities(zke)?;
     let mut again = Client::connect_tls(
-        reach::service(
+        connect::service(
             zke.kubectl,
             zke.namespace,
             &format!("{ENSEMBLE}-client"),
             SECURE_PORT,
         )?,
         SESSION,
-        trust(&known)?,
+        client_trusting(&known)?,
         &format!("{ENSEMBLE}-client.{}.svc", zke.namespace),
     )?;
     again.sync()?;

@@ -14,7 +14,7 @@ use super::wishes::under_load;
 use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
 use crate::kube::install::{CHART, again, values};
 use crate::kube::zke::pod_name;
-use crate::kube::{reach, repository_file};
+use crate::kube::{connect, repository_file};
 use crate::peers::Client;
 
 /// Until spans of all have come: they are sent every few seconds.
@@ -45,9 +45,9 @@ pub(super) fn traces_come(bench: &Bench<'_>) -> Result<String> {
     let figures = under_load(bench, "/traces", || {
         let wanted = wanted(bench)?;
         ask_each(bench)?;
-        let come = collector.until(COME_LIMIT, |spans| wanted.is_subset(&told(spans)));
-        let come = runtime.block_on(come).map_err(|spans| told(&spans));
-        spans = come.map_err(|told| anyhow!("{told:?} came, not {wanted:?}"))?;
+        let come = collector.until(COME_LIMIT, |spans| wanted.is_subset(&reported(spans)));
+        let come = runtime.block_on(come).map_err(|spans| reported(&spans));
+        spans = come.map_err(|reported| anyhow!("{reported:?} came, not {wanted:?}"))?;
         Ok(())
     })?;
 
@@ -58,14 +58,14 @@ pub(super) fn traces_come(bench: &Bench<'_>) -> Result<String> {
     Ok(format!(
         "{} spans, {children} of them parts of others, from {:?}; {figures}",
         spans.len(),
-        told(&spans)
+        reported(&spans)
     ))
 }
 
 /// A server traces the requests of its own clients: those that write may all be on others.
 fn ask_each(bench: &Bench<'_>) -> Result<()> {
     for pod in bench.zke.pods()? {
-        let mut client = Client::connect(reach::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
+        let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
         client.children("/")?;
         client.close()?;
     }
@@ -90,7 +90,7 @@ fn wanted(bench: &Bench<'_>) -> Result<BTreeSet<String>> {
 }
 
 /// Who told something: pods with their zones, and the operator.
-fn told(spans: &[Span]) -> BTreeSet<String> {
+fn reported(spans: &[Span]) -> BTreeSet<String> {
     let who = |span: &Span| {
         let of = |key: &str| span.resource.get(key);
         match (of("k8s.pod.name"), of("cloud.availability_zone")) {

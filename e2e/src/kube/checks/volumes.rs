@@ -56,7 +56,7 @@ pub(super) fn volumes_grow(bench: &Bench<'_>) -> Result<String> {
     };
     apply(&bench, "1Gi")?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let before = bench.zke.lives()?;
+    let before = bench.zke.instances()?;
     let (old_set, _) = voter_set(&bench)?;
     let load = Load::start(bench.service()?, "/grows", WRITERS)?;
     load.wait_more(WARM, GAP_LIMIT * 5)?;
@@ -74,7 +74,7 @@ pub(super) fn volumes_grow(bench: &Bench<'_>) -> Result<String> {
     let acknowledged = load.finish()?;
     check_all_there(&bench, &acknowledged)?;
     let digest = equal_digests(&bench)?;
-    let after = bench.zke.lives()?;
+    let after = bench.zke.instances()?;
     ensure!(
         before == after,
         "servers were restarted: {before:?}, {after:?}"

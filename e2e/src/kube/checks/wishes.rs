@@ -64,16 +64,16 @@ pub(super) fn come_true(
     Ok(())
 }
 
-/// Lets all wishes come true by `story` under a write load, goes back to the ensemble of before, and sees that
+/// Lets all wishes come true by `scenario` under a write load, goes back to the ensemble of before, and sees that
 /// nothing acknowledged is lost; the figures.
 pub(super) fn under_load(
     bench: &Bench<'_>,
     base: &str,
-    story: impl FnOnce() -> Result<()>,
+    scenario: impl FnOnce() -> Result<()>,
 ) -> Result<String> {
     let load = Load::start(bench.service()?, base, WRITERS)?;
     let began = Instant::now();
-    story()?;
+    scenario()?;
     let took = began.elapsed();
     as_before(bench)?;
     let gap = load.longest_gap_since(began);

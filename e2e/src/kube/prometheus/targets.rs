@@ -34,9 +34,9 @@ impl Discovery {
         let mut written = vec![Value::Null; jobs.len()];
         look(&kubectl, &jobs, &mut written)?;
         let stop = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&stop);
+        let reported = Arc::clone(&stop);
         let looks = std::thread::spawn(move || {
-            while pause(&told) {
+            while pause(&reported) {
                 // The API server may be away, as it may be for the discovery of Kubernetes: what is known stays.
                 if let Err(error) = look(&kubectl, &jobs, &mut written) {
                     eprintln!("targets of Prometheus stay as they are: {error:#}");

@@ -7,6 +7,7 @@ macro_rules! lines {
 
 mod acls;
 mod connect;
+mod containers;
 mod creates;
 mod frames;
 mod limits;
@@ -19,7 +20,6 @@ mod paths;
 mod quotas;
 mod reads;
 mod reconfigs;
-mod sweeps;
 mod tls;
 mod watches;
 mod writes;
@@ -115,7 +115,7 @@ pub fn all() -> Vec<Setup> {
     all.append(&mut acls::setups());
     all.append(&mut creates::setups());
     all.append(&mut overflow::setups());
-    all.append(&mut sweeps::setups());
+    all.append(&mut containers::setups());
     all.append(&mut quotas::setups());
     all.append(&mut logins::setups());
     all.append(&mut tls::setups());

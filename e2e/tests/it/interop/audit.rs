@@ -131,28 +131,30 @@ fn lines(kind: Kind) -> Result<Vec<String>> {
     let log = server.log_path();
     let all = || fs::read_to_string(&log).map_err(|e| e.to_string());
     wait_for("the end of the ephemerals", LIMIT, || {
-        let told = all()?.matches(EPHEMERAL_GONE).count();
-        (told == 2).then_some(()).ok_or(format!("{told} are told"))
+        let reported = all()?.matches(EPHEMERAL_GONE).count();
+        (reported == 2)
+            .then_some(())
+            .ok_or(format!("{reported} are told"))
     })?;
     server.terminate()?;
     let text = fs::read_to_string(&log)?;
     let marks = ["Slf4jAuditLogger] - ", " audit: "];
-    let told = text.lines().filter_map(|line| {
+    let reported = text.lines().filter_map(|line| {
         let level = ["ERROR", "INFO"]
             .into_iter()
             .find(|level| line.contains(level));
         let mark = marks.iter().find_map(|mark| line.split_once(mark))?;
         Some(format!("{} {}", level.unwrap_or_default(), plain(mark.1)))
     });
-    let mut told: Vec<String> = told.collect();
+    let mut reported: Vec<String> = reported.collect();
     // Which of several ephemerals goes first is left to chance.
     let is_end = |line: &String| line.contains(EPHEMERAL_GONE);
-    let first = told.iter().position(is_end).unwrap_or(0);
-    let last = told.iter().rposition(is_end).map_or(0, |at| at + 1);
-    if let Some(ends) = told.get_mut(first..last) {
+    let first = reported.iter().position(is_end).unwrap_or(0);
+    let last = reported.iter().rposition(is_end).map_or(0, |at| at + 1);
+    if let Some(ends) = reported.get_mut(first..last) {
         ends.sort();
     }
-    Ok(told)
+    Ok(reported)
 }
 
 /// A line without the session, and with the names in their order.

@@ -8,7 +8,7 @@ use crate::shared;
 
 /// Lets `from` write, `to` read and write on, and `from` read again; snapshots are frequent, so
 /// that logs and snapshots both matter.
-fn hand_over(from: Kind, to: Kind, servers: usize) -> Result<()> {
+fn transfer(from: Kind, to: Kind, servers: usize) -> Result<()> {
     let _shared = shared();
     let settings = Settings {
         extra: vec!["snapCount=100".to_owned()],
@@ -35,15 +35,15 @@ fn hand_over(from: Kind, to: Kind, servers: usize) -> Result<()> {
 
 #[test]
 fn apache_reads_our_files() -> Result<()> {
-    hand_over(Kind::Quorate, Kind::Apache, 1)
+    transfer(Kind::Quorate, Kind::Apache, 1)
 }
 
 #[test]
 fn quorate_reads_apache_files() -> Result<()> {
-    hand_over(Kind::Apache, Kind::Quorate, 1)
+    transfer(Kind::Apache, Kind::Quorate, 1)
 }
 
 #[test]
 fn an_ensemble_of_apache_becomes_ours_and_goes_back() -> Result<()> {
-    hand_over(Kind::Apache, Kind::Quorate, 3)
+    transfer(Kind::Apache, Kind::Quorate, 3)
 }

@@ -217,7 +217,7 @@ impl Place {
         Ok(())
     }
 
-    /// None of them serves any more: each hears of the end of the lead for itself.
+    /// None of them serves any more: each hears of the end of the leadership for itself.
     fn wait_ended(&mut self, ids: &[u8]) -> Result<()> {
         for id in ids {
             wait_for("the end of the lead", START_LIMIT, || {
@@ -380,7 +380,7 @@ fn servers_form_join_leave_and_lose_their_disks() -> Result<()> {
     );
     place.has(2, "/without-2")?;
 
-    // A disk is lost: no vote until a leader has brought it level, and a vote then.
+    // A disk is lost: no vote until a leader has synchronized it, and a vote then.
     place.kill(&[3])?;
     fs::remove_dir_all(place.pod(3)?.data())?;
     place.start(&[3], &newer)?;

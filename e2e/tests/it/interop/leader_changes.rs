@@ -1,8 +1,8 @@
 //! Clients of servers that stay notice nothing when leaders come and go.
 
 use anyhow::Result;
-use quorate_e2e::handover::{self, Plan};
 use quorate_e2e::progress::Progress;
+use quorate_e2e::transfers::{self, Plan};
 
 use crate::alone;
 
@@ -21,7 +21,7 @@ const SHORT: Plan = Plan {
 #[test]
 fn nobody_notices_a_change_of_leaders() -> Result<()> {
     let _alone = alone();
-    handover::run(&Progress::default(), &SHORT)
+    transfers::run(&Progress::default(), &SHORT)
 }
 
 #[test]
@@ -33,5 +33,5 @@ fn nobody_notices_that_an_apache_server_leads_next() -> Result<()> {
         count: 6,
         ..SHORT
     };
-    handover::run(&Progress::default(), &plan)
+    transfers::run(&Progress::default(), &plan)
 }

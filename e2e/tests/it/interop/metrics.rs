@@ -258,8 +258,8 @@ fn a_leader_knows_how_far_apaches_learners_are() -> Result<()> {
     for id in [1, 2, OBSERVER] {
         wait_for("a level learner", LIMIT, || {
             let lag = lag_of(admin, id).map_err(|e| e.to_string())?;
-            let is_level = lag == [1.0, 0.0, 0.0];
-            is_level.then_some(()).ok_or(format!("{id}: {lag:?}"))
+            let is_in_sync = lag == [1.0, 0.0, 0.0];
+            is_in_sync.then_some(()).ok_or(format!("{id}: {lag:?}"))
         })?;
     }
     ensemble.server(OBSERVER)?.process()?.pause()?;
@@ -274,8 +274,8 @@ fn a_leader_knows_how_far_apaches_learners_are() -> Result<()> {
     grown?;
     wait_for("a level learner again", LIMIT, || {
         let lag = lag_of(admin, OBSERVER).map_err(|e| e.to_string())?;
-        let is_level = lag == [1.0, 0.0, 0.0];
-        is_level.then_some(()).ok_or(format!("{lag:?}"))
+        let is_in_sync = lag == [1.0, 0.0, 0.0];
+        is_in_sync.then_some(()).ok_or(format!("{lag:?}"))
     })?;
     Ok(())
 }

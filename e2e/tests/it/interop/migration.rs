@@ -65,7 +65,7 @@ fn votes_move_to_new_servers_and_back_with_sessions() -> Result<()> {
     let mut new = new_servers(&old, 3)?;
     new.wait_serving()?;
     let all = [old.addresses(), new.addresses()].concat();
-    let load = Load::start_paced(&all, 2, Duration::from_millis(5))?;
+    let load = Load::start_with_pause(&all, 2, Duration::from_millis(5))?;
     let leader = old.leader()?;
     let (first, second) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     wait_as(new.server(first)?, 100 + i64::from(first))?;

@@ -96,7 +96,7 @@ fn servers_have_several_addresses() -> Result<()> {
 }
 
 /// Kills, restarts and partitions of real networks, with each kind leading; it takes the rights of
-/// root. All mixes and the whole story: `quorate-e2e mixed`.
+/// root. All mixes and the whole scenario: `quorate-e2e mixed`.
 #[test]
 fn mixed_ensembles_lose_nothing() -> Result<()> {
     let _shared = shared();

@@ -40,7 +40,7 @@ fn write_again(address: SocketAddr, root: &str) -> Result<()> {
     })
 }
 
-fn behind_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
+fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
     let _shared = shared();
     let settings = Settings {
         extra: vec![format!("observerMasterPort={}", ports::free()?)],
@@ -99,11 +99,11 @@ fn behind_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
 #[test]
 fn observers_of_both_kinds_follow_apache_followers() -> Result<()> {
     use Kind::{Apache, Quorate};
-    behind_masters(&[Apache, Apache, Quorate, Apache, Quorate], Quorate)
+    behind_observer_masters(&[Apache, Apache, Quorate, Apache, Quorate], Quorate)
 }
 
 #[test]
 fn observers_of_both_kinds_follow_quorate_followers() -> Result<()> {
     use Kind::{Apache, Quorate};
-    behind_masters(&[Quorate, Quorate, Apache, Apache, Quorate], Apache)
+    behind_observer_masters(&[Quorate, Quorate, Apache, Apache, Quorate], Apache)
 }

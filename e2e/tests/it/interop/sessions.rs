@@ -1,5 +1,5 @@
-//! Local sessions, sessions that move, and read-only mode: the same story on three servers of Apache
-//! and on three of ours, line by line. The stories stay away from what differs on purpose.
+//! Local sessions, sessions that move, and read-only mode: the same scenario on three servers of Apache
+//! and on three of ours, line by line. The scenarios stay away from what differs on purpose.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::shared;
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// What happened, one line each.
-type Story = Vec<String>;
+type Scenario = Vec<String>;
 
 fn settings(extra: &[&str], properties: &[&str]) -> Settings {
     let own = |lines: &[&str]| lines.iter().map(ToString::to_string).collect();
@@ -29,16 +29,16 @@ fn settings(extra: &[&str], properties: &[&str]) -> Settings {
     }
 }
 
-/// Tells the story with servers of both kinds.
-fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Story>) -> Result<Story> {
+/// Tells the scenario with servers of both kinds.
+fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Scenario>) -> Result<Scenario> {
     let _shared = shared();
-    let mut stories = Vec::new();
+    let mut scenarios = Vec::new();
     for kind in [Kind::Apache, Kind::Quorate] {
         let mut ensemble = Ensemble::start(kind, 3, settings)?;
-        stories.push(tell(&mut ensemble)?);
+        scenarios.push(tell(&mut ensemble)?);
     }
-    let ours = stories.pop().unwrap_or_default();
-    let theirs = stories.pop().unwrap_or_default();
+    let ours = scenarios.pop().unwrap_or_default();
+    let theirs = scenarios.pop().unwrap_or_default();
     ensure!(
         ours == theirs,
         "Apache tells:\n{}\nQuorate tells:\n{}",
@@ -109,8 +109,8 @@ fn cost(witness: &mut Client, mut between: impl FnMut() -> Result<()>) -> Result
     Ok(counter(witness) - before - 1)
 }
 
-fn local_story(ensemble: &mut Ensemble) -> Result<Story> {
-    let mut story = Story::new();
+fn local_scenario(ensemble: &mut Ensemble) -> Result<Scenario> {
+    let mut scenario = Scenario::new();
     let all = places(ensemble)?;
     let [_, (_, other), _] = all;
     let mut witness = Client::connect(other, LIMIT)?;
@@ -120,48 +120,48 @@ fn local_story(ensemble: &mut Ensemble) -> Result<Story> {
             client.get("/", false)?;
             Ok(client.close()?)
         })?;
-        story.push(format!("{name}: a session costs {cost} transactions"));
+        scenario.push(format!("{name}: a session costs {cost} transactions"));
         let mut client = Client::connect(address, LIMIT)?;
         let session = client.session().clone();
         let path = format!("/{name}");
-        story.push(format!(
+        scenario.push(format!(
             "write {}",
             ended(&client.create(&path, b"", PERSISTENT))
         ));
         if address != other {
-            story.push(format!("elsewhere {}", resumed(other, &session)));
+            scenario.push(format!("elsewhere {}", resumed(other, &session)));
         }
         let mut client = Client::resume(address, LIMIT, &session)?;
-        story.push(format!("here again {}", ended(&client.get(&path, false))));
+        scenario.push(format!("here again {}", ended(&client.get(&path, false))));
         for (n, flags) in [EPHEMERAL, EPHEMERAL_SEQUENTIAL].into_iter().enumerate() {
             let path = format!("{path}/e{n}");
             client.set("/", b"")?;
             let before = counter(&client);
             let created = client.create(&path, b"", flags);
             let taken = counter(&client) - before;
-            story.push(format!(
+            scenario.push(format!(
                 "ephemeral {}, {taken} transactions",
                 ended(&created)
             ));
         }
         let results = client.multi(multi(&[("/m", PERSISTENT), ("/m/e", EPHEMERAL)]));
-        story.push(format!("multi {}", results_of(results)));
+        scenario.push(format!("multi {}", results_of(results)));
         let (create, op) = create_op("/c", EPHEMERAL, CreateOp::Container);
         let container = Client::connect(address, LIMIT)?.call(&Request::Create { create, op });
-        story.push(format!("container {}", ended(&container)));
+        scenario.push(format!("container {}", ended(&container)));
         let moved = Client::resume(other, LIMIT, &session);
-        story.push(format!("now elsewhere {}", ended(&moved)));
+        scenario.push(format!("now elsewhere {}", ended(&moved)));
         if let Ok(moved) = moved {
-            story.push(format!("the end {}", ended(&moved.close())));
+            scenario.push(format!("the end {}", ended(&moved.close())));
         }
         witness.sync()?;
-        story.push(format!("left {:?}", witness.children(&path)?));
-        story.push(format!("multi left {}", ended(&witness.get("/m", false))));
+        scenario.push(format!("left {:?}", witness.children(&path)?));
+        scenario.push(format!("multi left {}", ended(&witness.get("/m", false))));
         if witness.get("/m", false).is_ok() {
             witness.delete("/m")?;
         }
     }
-    Ok(story)
+    Ok(scenario)
 }
 
 fn results_of(results: Result<Vec<zk_wire::client::MultiResult>, Failure>) -> String {
@@ -177,7 +177,7 @@ fn local_sessions_are_upgraded_alike() -> Result<()> {
         "localSessionsEnabled=true",
         "localSessionsUpgradingEnabled=true",
     ];
-    let story = same(&settings(&lines, &[]), local_story)?;
+    let scenario = same(&settings(&lines, &[]), local_scenario)?;
     for line in [
         "leader: a session costs 0 transactions",
         "elsewhere session refused",
@@ -187,8 +187,8 @@ fn local_sessions_are_upgraded_alike() -> Result<()> {
         "now elsewhere done",
     ] {
         ensure!(
-            story.iter().any(|l| l == line),
-            "{line:?} is not in {story:#?}"
+            scenario.iter().any(|l| l == line),
+            "{line:?} is not in {scenario:#?}"
         );
     }
     Ok(())
@@ -196,16 +196,19 @@ fn local_sessions_are_upgraded_alike() -> Result<()> {
 
 #[test]
 fn local_sessions_without_upgrading_are_refused_alike() -> Result<()> {
-    let story = same(&settings(&["localSessionsEnabled=true"], &[]), local_story)?;
-    let refused = story
+    let scenario = same(
+        &settings(&["localSessionsEnabled=true"], &[]),
+        local_scenario,
+    )?;
+    let refused = scenario
         .iter()
         .filter(|l| l.starts_with("ephemeral error -120, 1 "));
-    ensure!(refused.count() == 6, "{story:#?}");
+    ensure!(refused.count() == 6, "{scenario:#?}");
     Ok(())
 }
 
-fn moved_story(ensemble: &mut Ensemble) -> Result<Story> {
-    let mut story = Story::new();
+fn moved_scenario(ensemble: &mut Ensemble) -> Result<Scenario> {
+    let mut scenario = Scenario::new();
     let [follower, (_, other), leader] = places(ensemble)?;
     for (name, address) in [follower, leader] {
         for close in [false, true] {
@@ -214,44 +217,44 @@ fn moved_story(ensemble: &mut Ensemble) -> Result<Story> {
             let path = format!("/{name}-{close}");
             old.create(&path, b"", EPHEMERAL)?;
             let mut new = Client::resume(other, LIMIT, &session)?;
-            story.push(format!(
+            scenario.push(format!(
                 "{name}, then another: {}",
                 ended(&new.get(&path, false))
             ));
             if close {
-                story.push(format!("old closes {}", ended(&old.close())));
+                scenario.push(format!("old closes {}", ended(&old.close())));
                 // The other server learns of the end a moment later.
                 let asked = Instant::now();
                 while new.get("/", false).is_ok() {
                     ensure!(asked.elapsed() < LIMIT, "a closed session reads on");
                 }
-                story.push(format!("again {}", resumed(other, &session)));
+                scenario.push(format!("again {}", resumed(other, &session)));
                 continue;
             }
-            story.push(format!("old reads {}", ended(&old.get("/", false))));
-            story.push(format!("old pings {}", ended(&old.call(&Request::Ping))));
-            story.push(format!("old syncs {}", ended(&old.sync())));
-            story.push(format!(
+            scenario.push(format!("old reads {}", ended(&old.get("/", false))));
+            scenario.push(format!("old pings {}", ended(&old.call(&Request::Ping))));
+            scenario.push(format!("old syncs {}", ended(&old.sync())));
+            scenario.push(format!(
                 "old writes {}",
                 ended(&old.create("/o", b"", PERSISTENT))
             ));
-            story.push(format!("old reads {}", ended(&old.get("/", false))));
+            scenario.push(format!("old reads {}", ended(&old.get("/", false))));
             let mut old = Client::resume(address, LIMIT, &session)?;
             let results = new.multi(multi(&[("/m", PERSISTENT)]));
-            story.push(format!("back, the other's multi {}", results_of(results)));
-            story.push(format!("and here {}", ended(&old.set(&path, b"x"))));
-            story.push(format!("the end {}", ended(&old.close())));
+            scenario.push(format!("back, the other's multi {}", results_of(results)));
+            scenario.push(format!("and here {}", ended(&old.set(&path, b"x"))));
+            scenario.push(format!("the end {}", ended(&old.close())));
         }
     }
-    Ok(story)
+    Ok(scenario)
 }
 
 #[test]
 fn sessions_move_alike() -> Result<()> {
-    let story = same(&settings(&[], &[]), moved_story)?;
+    let scenario = same(&settings(&[], &[]), moved_scenario)?;
     ensure!(
-        story.iter().any(|l| l == "old writes connection lost"),
-        "{story:#?}"
+        scenario.iter().any(|l| l == "old writes connection lost"),
+        "{scenario:#?}"
     );
     Ok(())
 }
@@ -261,14 +264,14 @@ fn wait_read_only(address: SocketAddr, wanted: &str) -> Result<()> {
         "the mode that isro tells",
         START_LIMIT,
         || match four_letter::ask(address, "isro") {
-            Ok(told) if told == wanted => Ok(()),
+            Ok(reported) if reported == wanted => Ok(()),
             other => Err(format!("{other:?}")),
         },
     )
 }
 
-fn read_only_story(ensemble: &mut Ensemble) -> Result<Story> {
-    let mut story = Story::new();
+fn read_only_scenario(ensemble: &mut Ensemble) -> Result<Scenario> {
+    let mut scenario = Scenario::new();
     let address = ensemble.server(1)?.client_address();
     let mut global = Client::connect(address, LIMIT)?;
     global.create("/a", b"x", EPHEMERAL)?;
@@ -277,15 +280,15 @@ fn read_only_story(ensemble: &mut Ensemble) -> Result<Story> {
         ensemble.server(id)?.kill()?;
     }
     wait_read_only(address, "ro")?;
-    story.push(format!(
+    scenario.push(format!(
         "without asking {}",
         ended(&Client::connect(address, LIMIT))
     ));
     let renewed = Client::connect_read_only(address, LIMIT, Some(&session));
-    story.push(format!("a session of all {}", ended(&renewed)));
+    scenario.push(format!("a session of all {}", ended(&renewed)));
     let mut client = Client::connect_read_only(address, LIMIT, None)?;
-    story.push(format!("read-only {:?}", client.session().read_only));
-    story.push(format!("read {}", ended(&client.get("/a", true))));
+    scenario.push(format!("read-only {:?}", client.session().read_only));
+    scenario.push(format!("read {}", ended(&client.get("/a", true))));
     for (what, request) in [
         (
             "sync",
@@ -313,28 +316,28 @@ fn read_only_story(ensemble: &mut Ensemble) -> Result<Story> {
         ("ping", Request::Ping),
         ("whoami", Request::WhoAmI),
     ] {
-        story.push(format!("{what} {}", ended(&client.call(&request))));
+        scenario.push(format!("{what} {}", ended(&client.call(&request))));
     }
     let here = client.session().clone();
     let again = Client::connect_read_only(address, LIMIT, Some(&here));
-    story.push(format!("renewed {}", ended(&again)));
+    scenario.push(format!("renewed {}", ended(&again)));
     if let Ok(again) = again {
-        story.push(format!("the end {}", ended(&again.close())));
+        scenario.push(format!("the end {}", ended(&again.close())));
     }
     let mut last = Client::connect_read_only(address, LIMIT, None)?;
     let there = last.session().clone();
     ensemble.start_all()?;
     ensemble.wait_serving()?;
     wait_read_only(address, "rw")?;
-    story.push(format!("old connection {}", ended(&last.get("/", false))));
-    story.push(format!("renewed {}", resumed(address, &there)));
+    scenario.push(format!("old connection {}", ended(&last.get("/", false))));
+    scenario.push(format!("renewed {}", resumed(address, &there)));
     let mut client = Client::connect_read_only(address, LIMIT, Some(&session))?;
-    story.push(format!("read-only {:?}", client.session().read_only));
-    story.push(format!(
+    scenario.push(format!("read-only {:?}", client.session().read_only));
+    scenario.push(format!(
         "the session of all {}",
         ended(&client.get("/a", false))
     ));
-    Ok(story)
+    Ok(scenario)
 }
 
 #[test]
@@ -344,7 +347,7 @@ fn read_only_servers_answer_alike() -> Result<()> {
         "localSessionsUpgradingEnabled=true",
     ];
     let settings = settings(&lines, &["readonlymode.enabled=true"]);
-    let story = same(&settings, read_only_story)?;
+    let scenario = same(&settings, read_only_scenario)?;
     for line in [
         "without asking connection lost",
         "read-only Some(true)",
@@ -353,8 +356,8 @@ fn read_only_servers_answer_alike() -> Result<()> {
         "old connection connection lost",
     ] {
         ensure!(
-            story.iter().any(|l| l == line),
-            "{line:?} is not in {story:#?}"
+            scenario.iter().any(|l| l == line),
+            "{line:?} is not in {scenario:#?}"
         );
     }
     Ok(())

@@ -34,8 +34,11 @@ fn where_a_login_is_required_nothing_is_shown_without() -> Result<()> {
         ] {
             let (status, answer) = get(admin, path, who)?;
             ensure!(status == expected, "{path} {who:?}: {answer}");
-            let told = ["secret-name", "private", "zxid", "standalone"];
-            ensure!(!told.iter().any(|word| answer.contains(word)), "{answer}");
+            let reported = ["secret-name", "private", "zxid", "standalone"];
+            ensure!(
+                !reported.iter().any(|word| answer.contains(word)),
+                "{answer}"
+            );
         }
     }
     ensure!(get(admin, "/v1/overview", Some("digest super:pw"))?.0 == 200);
@@ -55,7 +58,7 @@ fn where_a_login_is_required_nothing_is_shown_without() -> Result<()> {
     browser.shows("#login-error", "Not authorized")?;
     ensure!(browser.text("#overview")?.is_empty());
     ensure!(
-        !browser.complaints()?.is_empty(),
+        !browser.problems()?.is_empty(),
         "a refusal is in the console"
     );
 

@@ -63,8 +63,8 @@ fn get(admin: SocketAddr, path: &str, authorization: Option<&str>) -> Result<(u1
 
 /// Nothing that the page did was wrong or forbidden.
 fn check_quiet(browser: &Browser) -> Result<()> {
-    let complaints = browser.complaints()?;
-    ensure!(complaints.is_empty(), "{complaints:?}");
+    let problems = browser.problems()?;
+    ensure!(problems.is_empty(), "{problems:?}");
     Ok(())
 }
 

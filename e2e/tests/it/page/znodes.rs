@@ -80,7 +80,7 @@ fn acls_hold() -> Result<()> {
     show(&browser, "/none")?;
     browser.shows("#znode-error", "/none: this znode does not exist")?;
     ensure!(
-        !browser.complaints()?.is_empty(),
+        !browser.problems()?.is_empty(),
         "refusals are in the console"
     );
     browser.click("#log-out")?;

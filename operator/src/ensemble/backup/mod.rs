@@ -3,11 +3,11 @@
 //! One server that observes and an agent beside it, on the same volume, so that no voter is restarted, slowed or
 //! given credentials for it.
 
-mod verdict;
+mod condition;
 
 use k8s_openapi::jiff::Timestamp;
 
-pub use self::verdict::{on_record, says_the_same, verdict};
+pub use self::condition::{condition, on_record, says_the_same};
 use super::validate::{InvalidSpec, VOTER_ID_MAX, ValidatedEnsemble};
 use crate::crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
 

@@ -77,16 +77,16 @@ pub(super) fn config_map(
     }
 }
 
-/// Whether a stamp is that of an earlier operator, whose template stays as it is until something else changes it.
-pub(super) fn is_earlier(stamp: &str) -> bool {
-    stamp.len() == EARLIER_REVISION_LEN
+/// Whether a config hash is that of an earlier operator, whose template stays as it is until something else changes it.
+pub(super) fn is_earlier(config_hash: &str) -> bool {
+    config_hash.len() == EARLIER_REVISION_LEN
 }
 
-/// Returns the part of `zoo.cfg` that only a restart brings to a server, for a template with this stamp. That
+/// Returns the part of `zoo.cfg` that only a restart brings to a server, for a template with this config hash. That
 /// of an earlier operator has the digests in it, so that it stays as it is, and nobody is restarted because the
 /// operator is a newer one; when a digest changes, it goes.
-pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, stamp: &str) -> String {
-    let is_earlier = is_earlier(stamp);
+pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) -> String {
+    let is_earlier = is_earlier(config_hash);
     let stays = |key: &str| is_earlier && EARLIER_RESTART_KEYS.contains(&bare(key));
     let settings = settings(ensemble).into_iter();
     lines(settings.filter(|(key, _)| !is_runtime(key) || stays(key)))
@@ -239,20 +239,23 @@ mod tests {
         assert_eq!(keys, RUNTIME_KEYS);
     }
 
-    /// The stamp and the fingerprint are those that earlier operators gave this ensemble.
+    /// The config hash and the fingerprint are those that earlier operators gave this ensemble.
     #[test]
     fn templates_of_earlier_operators_stay_until_a_digest_changes() {
         let ensemble = valid(3);
         let mut rotated = ensemble.clone();
         rotated.operator_digest = "quorate-operator:another".to_owned();
-        let restart = |ensemble: &ValidatedEnsemble, stamp: &str| {
-            fingerprint::of_text(&restart_settings(ensemble, stamp))
+        let restart = |ensemble: &ValidatedEnsemble, config_hash: &str| {
+            fingerprint::of_text(&restart_settings(ensemble, config_hash))
         };
         let earlier = "a8d8ac3cbdeafcf4";
         assert_eq!(restart(&ensemble, earlier), "b3632ba8dd8cb03b");
         assert_ne!(restart(&rotated, earlier), "b3632ba8dd8cb03b");
-        let stamp = revision(&ensemble);
-        assert_eq!(restart(&ensemble, &stamp), restart(&rotated, &stamp));
-        assert_ne!(stamp, revision(&rotated));
+        let config_hash = revision(&ensemble);
+        assert_eq!(
+            restart(&ensemble, &config_hash),
+            restart(&rotated, &config_hash)
+        );
+        assert_ne!(config_hash, revision(&rotated));
     }
 }

@@ -96,52 +96,57 @@ impl Claims {
 }
 
 /// The settings in the templates of pods, by the name of their StatefulSet. Those that servers take while
-/// they run change no template, so that the stamp stays when they change; see `plan/settings.rs`.
+/// they run change no template, so that the config hash stays when they change; see `plan/settings.rs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Stamps {
-    /// The stamps themselves.
-    pub stamps: BTreeMap<String, String>,
+pub struct ConfigHashes {
+    /// The config hashes themselves.
+    pub config_hashes: BTreeMap<String, String>,
     /// With which settings there are pods.
     pub known: BTreeMap<String, KnownSettings>,
 }
 
-impl From<BTreeMap<String, String>> for Stamps {
-    fn from(stamps: BTreeMap<String, String>) -> Self {
+impl From<BTreeMap<String, String>> for ConfigHashes {
+    fn from(config_hashes: BTreeMap<String, String>) -> Self {
         Self {
-            stamps,
+            config_hashes,
             ..Self::default()
         }
     }
 }
 
-impl Stamps {
+impl ConfigHashes {
     /// That of these servers: where nothing else is known, the one of today.
     fn of(&self, ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> String {
-        let known = self.stamps.get(&servers.set_name(ensemble));
+        let known = self.config_hashes.get(&servers.set_name(ensemble));
         known
             .cloned()
-            .unwrap_or_else(|| servers.stamp(ensemble, settings_revision(ensemble)))
+            .unwrap_or_else(|| servers.config_hash(ensemble, settings_revision(ensemble)))
     }
 }
 
-/// Builds every object of the ensemble: with these members, and `slots` pods of voters, whose
-/// StatefulSet has these claims; the templates have these stamps, and servers are told these zones.
+/// Builds every object of the ensemble: with these members, and `voter_replicas` pods of voters, whose
+/// StatefulSet has these claims; the templates have these config hashes, and servers are told these zones.
 pub fn build(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
-    slots: u8,
+    voter_replicas: u8,
     claims: &Claims,
-    stamps: &Stamps,
+    config_hashes: &ConfigHashes,
     zones: &Zones,
 ) -> Resources {
     let known_of = |servers: Servers<'_>| {
-        let known = stamps.known.get(&servers.set_name(ensemble));
+        let known = config_hashes.known.get(&servers.set_name(ensemble));
         let known = known.cloned().unwrap_or_default();
-        (stamps.of(ensemble, servers), known)
+        (config_hashes.of(ensemble, servers), known)
     };
-    let set = |servers: Servers<'_>, slots| {
-        let (stamp, known) = known_of(servers);
-        statefulset::set(ensemble, servers, (slots, claims), (&stamp, known))
+    let set = |servers: Servers<'_>, voter_replicas| {
+        let (config_hash, known) = known_of(servers);
+        statefulset::set(
+            ensemble,
+            servers,
+            (voter_replicas, claims),
+            (&config_hash, known),
+        )
     };
     Resources {
         config: config_map::config_map(ensemble, members, zones),
@@ -149,7 +154,7 @@ pub fn build(
         client: services::client(ensemble),
         disruption_budget: pdb::voters(ensemble, members),
         network_policy: network_policy::network_policy(ensemble),
-        voters: set(Servers::Voters, slots),
+        voters: set(Servers::Voters, voter_replicas),
         observer_budget: pdb::observers(ensemble),
         zones: ensemble
             .observers
@@ -170,13 +175,18 @@ pub fn build(
             .collect(),
         old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
-            let (stamp, known) = known_of(Servers::Backup);
+            let (config_hash, known) = known_of(Servers::Backup);
             // Its data is a copy.
             let claims = Claims {
                 when_deleted: Retention::Delete,
                 ..Claims::wanted(ensemble)
             };
-            statefulset::set(ensemble, Servers::Backup, (1, &claims), (&stamp, known))
+            statefulset::set(
+                ensemble,
+                Servers::Backup,
+                (1, &claims),
+                (&config_hash, known),
+            )
         }),
     }
 }
@@ -190,10 +200,10 @@ pub(super) fn fingerprint_of(object: &impl serde::Serialize) -> String {
 pub fn template_fingerprint(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
-    stamps: &Stamps,
+    config_hashes: &ConfigHashes,
 ) -> String {
-    let stamp = stamps.of(ensemble, servers);
-    fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &stamp))
+    let config_hash = config_hashes.of(ensemble, servers);
+    fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &config_hash))
 }
 
 #[cfg(test)]

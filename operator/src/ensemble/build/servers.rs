@@ -20,7 +20,7 @@ use crate::ensemble::validate::ValidatedEnsemble;
 /// Zones and nodes that are needed at least where the spread is required.
 const DOMAINS_MIN: i32 = 3;
 
-/// What a stamp ends in whose template takes tainted nodes for no places. Those of earlier operators have it not:
+/// What a config hash ends in whose template takes tainted nodes for no places. Those of earlier operators have it not:
 /// they stay as they are until something else changes them.
 const HONORS_TAINTS: &str = "-taints";
 
@@ -116,18 +116,22 @@ impl Servers<'_> {
         labels
     }
 
-    /// Returns the stamp of a template of today with settings of this revision.
-    pub(super) fn stamp(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
+    /// Returns the config hash of a template of today with settings of this revision.
+    pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
         match self.spreads_strictly(ensemble) {
             true => revision + HONORS_TAINTS,
             false => revision,
         }
     }
 
-    /// Whether a template with this stamp is otherwise than one of today for the same spec.
-    pub(in crate::ensemble) fn is_earlier(self, ensemble: &ValidatedEnsemble, stamp: &str) -> bool {
-        let lacks_taints = self.spreads_strictly(ensemble) && !stamp.ends_with(HONORS_TAINTS);
-        is_earlier(stamp) || lacks_taints
+    /// Whether a template with this config hash is otherwise than one of today for the same spec.
+    pub(in crate::ensemble) fn is_earlier(
+        self,
+        ensemble: &ValidatedEnsemble,
+        config_hash: &str,
+    ) -> bool {
+        let lacks_taints = self.spreads_strictly(ensemble) && !config_hash.ends_with(HONORS_TAINTS);
+        is_earlier(config_hash) || lacks_taints
     }
 
     /// Whether a pod waits for a node rather than share a zone or a node.
@@ -141,9 +145,9 @@ impl Servers<'_> {
     pub(super) fn spread(
         self,
         ensemble: &ValidatedEnsemble,
-        stamp: &str,
+        config_hash: &str,
     ) -> Vec<TopologySpreadConstraint> {
-        let honors_taints = stamp.ends_with(HONORS_TAINTS);
+        let honors_taints = config_hash.ends_with(HONORS_TAINTS);
         let over = |topology_key: &str, strictly: bool| TopologySpreadConstraint {
             topology_key: topology_key.to_owned(),
             max_skew: 1,

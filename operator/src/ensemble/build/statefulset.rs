@@ -43,18 +43,18 @@ pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fing
 /// the last one for servers that take none while they run.
 pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-revision";
 
-/// Returns the set with so many pods, this stamp, and the settings that its pods were made with; the claims are for
+/// Returns the set with so many pods, this config hash, and the settings that its pods were made with; the claims are for
 /// those servers that have any.
 pub(super) fn set(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
-    (slots, claims): (u8, &Claims),
-    (stamp, known): (&str, KnownSettings),
+    (voter_replicas, claims): (u8, &Claims),
+    (config_hash, known): (&str, KnownSettings),
 ) -> StatefulSet {
-    let template = pod_template(ensemble, servers, stamp);
+    let template = pod_template(ensemble, servers, config_hash);
     let claim = servers.claim(ensemble, &claims.size);
     let mut metadata = labels::metadata(ensemble, servers.set_name(ensemble));
-    let settings = config_map::restart_settings(ensemble, stamp);
+    let settings = config_map::restart_settings(ensemble, config_hash);
     let known = known.with(&fingerprint::of_text(&settings), &settings);
     let annotations = [
         (TEMPLATE_ANNOTATION, fingerprint::of_json(&template)),
@@ -66,7 +66,7 @@ pub(super) fn set(
         metadata,
         spec: Some(StatefulSetSpec {
             service_name: Some(ensemble.peers_name()),
-            replicas: Some(i32::from(slots)),
+            replicas: Some(i32::from(voter_replicas)),
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(StatefulSetUpdateStrategy {
                 type_: Some("OnDelete".to_owned()),
@@ -95,23 +95,23 @@ pub(super) fn set(
     }
 }
 
-/// Returns the template of the pods, with this stamp.
+/// Returns the template of the pods, with this config hash.
 pub(super) fn pod_template(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
-    stamp: &str,
+    config_hash: &str,
 ) -> PodTemplateSpec {
-    let config = fingerprint::of_text(&config_map::restart_settings(ensemble, stamp));
+    let config = fingerprint::of_text(&config_map::restart_settings(ensemble, config_hash));
     let additions = servers.additions(ensemble);
     let mut annotations = additions.annotations.clone();
     annotations.insert(CONFIG_ANNOTATION.to_owned(), config);
-    annotations.insert(SETTINGS_ANNOTATION.to_owned(), stamp.to_owned());
+    annotations.insert(SETTINGS_ANNOTATION.to_owned(), config_hash.to_owned());
     if let Some(restarted_at) = &ensemble.restarted_at {
         annotations.insert(RESTARTED_AT_ANNOTATION.to_owned(), restarted_at.clone());
     }
     let parts = backup::parts(ensemble, servers);
     let server = server_container(ensemble, servers);
-    let mut volumes = volumes(ensemble, servers, stamp);
+    let mut volumes = volumes(ensemble, servers, config_hash);
     volumes.extend(parts.volumes);
     let of_pod = labels::with(&parts.labels, servers.labels(ensemble));
     PodTemplateSpec {
@@ -145,7 +145,7 @@ pub(super) fn pod_template(
             affinity: additions.affinity.clone(),
             priority_class_name: additions.priority_class_name.clone(),
             image_pull_secrets: filled(&additions.image_pull_secrets, Vec::is_empty),
-            topology_spread_constraints: Some(servers.spread(ensemble, stamp)),
+            topology_spread_constraints: Some(servers.spread(ensemble, config_hash)),
             init_containers: (!parts.before.is_empty()).then_some(parts.before),
             containers: std::iter::once(server).chain(parts.beside).collect(),
             volumes: Some(volumes),
@@ -154,7 +154,7 @@ pub(super) fn pod_template(
     }
 }
 
-fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, stamp: &str) -> Vec<Volume> {
+fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, config_hash: &str) -> Vec<Volume> {
     let conf = Volume {
         name: "conf".to_owned(),
         config_map: Some(ConfigMapVolumeSource {
@@ -166,7 +166,7 @@ fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, stamp: &str) -> V
     };
     std::iter::once(conf)
         .chain(servers.ephemeral(ensemble))
-        .chain(tls::volume(ensemble, stamp))
+        .chain(tls::volume(ensemble, config_hash))
         .chain(files::volumes(servers.additions(ensemble)))
         .collect()
 }

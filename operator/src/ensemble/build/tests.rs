@@ -31,7 +31,7 @@ fn build_of(ensemble: &ValidatedEnsemble) -> Resources {
         &ensemble.founders(),
         ensemble.replicas,
         &claims,
-        &Stamps::default(),
+        &ConfigHashes::default(),
         &Zones::default(),
     )
 }
@@ -85,7 +85,7 @@ server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
         &members,
         3,
         &Claims::wanted(&ensemble),
-        &Stamps::default(),
+        &ConfigHashes::default(),
         &Zones::of(&ensemble, &ZkEnsembleStatus::default(), &observed),
     )
     .config;
@@ -96,7 +96,7 @@ server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
 }
 
 #[test]
-fn members_and_slots_change_no_template() {
+fn members_and_replicas_change_no_template() {
     let ensemble = valid(3);
     let members = ensemble.founders().with([1, 2, 3, 4].into());
     let before = build_of(&ensemble);
@@ -107,7 +107,14 @@ fn members_and_slots_change_no_template() {
     };
     let observed = healthy(&ensemble, 1);
     let zones = Zones::of(&ensemble, &ZkEnsembleStatus::default(), &observed);
-    let after = build(&ensemble, &members, 5, &claims, &Stamps::default(), &zones);
+    let after = build(
+        &ensemble,
+        &members,
+        5,
+        &claims,
+        &ConfigHashes::default(),
+        &zones,
+    );
     assert_ne!(before.config.data, after.config.data);
     assert_eq!(at(&after.voters, "/spec/replicas"), json!(5));
     let template = |resources: &Resources| at(&resources.voters, "/spec/template");
@@ -306,10 +313,10 @@ fn the_number_of_observers_changes_no_template() {
 #[test]
 fn template_changes_with_settings_that_need_a_restart_and_not_by_itself() {
     let ensemble = valid(3);
-    let fingerprint = |ensemble: &ValidatedEnsemble, stamps: &Stamps| {
-        template_fingerprint(ensemble, Servers::Voters, stamps)
+    let fingerprint = |ensemble: &ValidatedEnsemble, config_hashes: &ConfigHashes| {
+        template_fingerprint(ensemble, Servers::Voters, config_hashes)
     };
-    let wanted = Stamps::default();
+    let wanted = ConfigHashes::default();
     let before = fingerprint(&ensemble, &wanted);
     assert_eq!(before, fingerprint(&valid(3), &wanted));
     let with = |key: &str| {
@@ -325,8 +332,8 @@ fn template_changes_with_settings_that_need_a_restart_and_not_by_itself() {
     let expected = fingerprint(&with("snapCount"), &wanted);
     assert_eq!(noted[TEMPLATE_ANNOTATION], json!(expected));
     // The others are in the file, and the template has what it had.
-    let stamp = settings_revision(&ensemble);
-    let kept = Stamps::from(BTreeMap::from([("demo-voter".to_owned(), stamp)]));
+    let config_hash = settings_revision(&ensemble);
+    let kept = ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
     for key in ["maxClientCnxns", "zookeeper.maxCnxns"] {
         assert_eq!(fingerprint(&with(key), &kept), before, "{key}");
         assert_ne!(settings_revision(&with(key)), settings_revision(&ensemble));
@@ -462,10 +469,10 @@ fn certificate_is_a_directory_that_no_template_depends_on() {
     let template = at(&built.voters, "/spec/template").to_string();
     assert!(!template.contains("demo-ca"), "servers have no use for it");
     // Which Secret it is, a restart has to bring; what is in it, none.
-    let before = template_fingerprint(&ensemble, Servers::Voters, &Stamps::default());
+    let before = template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::default());
     ensemble.tls.source = CertificateSource::Secret("from-elsewhere".to_owned());
     assert_ne!(
-        template_fingerprint(&ensemble, Servers::Voters, &Stamps::default()),
+        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::default()),
         before
     );
     let plain = at(&build_of(&valid(3)).voters, pod).to_string();
@@ -554,7 +561,7 @@ fn nothing_comes_into_pods_but_their_settings_their_certificate_and_their_data()
 
 /// Stamps and fingerprints that earlier operators gave: an upgrade restarts nobody.
 #[test]
-fn templates_with_an_earlier_stamp_are_as_they_were() {
+fn templates_with_an_earlier_hash_are_as_they_were() {
     let mut with_settings = valid_with_tls(Some("from-elsewhere"));
     for (key, value) in [
         ("DigestAuthenticationProvider.superDigest", "super:x"),
@@ -565,16 +572,20 @@ fn templates_with_an_earlier_stamp_are_as_they_were() {
         with_settings.config.insert(key, value);
     }
     let given = valid_with_tls(Some("from-elsewhere"));
-    let stamp = "a8d8ac3cbdeafcf4";
-    for (mut ensemble, stamp, expected) in [
-        (valid(3), stamp, "3dd5302821627b99"),
-        (valid_with_tls(None), stamp, "910169012b9f5d05"),
-        (given, stamp, "22d5e09852a6e5a7"),
+    let config_hash = "a8d8ac3cbdeafcf4";
+    for (mut ensemble, config_hash, expected) in [
+        (valid(3), config_hash, "3dd5302821627b99"),
+        (valid_with_tls(None), config_hash, "910169012b9f5d05"),
+        (given, config_hash, "22d5e09852a6e5a7"),
         (with_settings, "9a4ae6b890e89b00", "14367294b3d1e7a3"),
     ] {
         ensemble.operator_digest = "operator:made-up=".to_owned();
-        let stamps = BTreeMap::from([("demo-voter".to_owned(), stamp.to_owned())]);
-        let found = template_fingerprint(&ensemble, Servers::Voters, &Stamps::from(stamps));
+        let config_hashes = BTreeMap::from([("demo-voter".to_owned(), config_hash.to_owned())]);
+        let found = template_fingerprint(
+            &ensemble,
+            Servers::Voters,
+            &ConfigHashes::from(config_hashes),
+        );
         assert_eq!(found, expected);
     }
 }
@@ -594,8 +605,9 @@ fn tainted_nodes_are_no_places_where_the_spread_is_required() {
     assert_eq!(policies(&ensemble), ["Honor", "Honor"]);
     // The operator before had no such thing in its templates: they stay until something else changes them.
     ensemble.operator_digest = "operator:made-up=".to_owned();
-    let stamp = settings_revision(&ensemble);
-    let stamps = Stamps::from(BTreeMap::from([("demo-voter".to_owned(), stamp)]));
-    let found = template_fingerprint(&ensemble, Servers::Voters, &stamps);
+    let config_hash = settings_revision(&ensemble);
+    let config_hashes =
+        ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
+    let found = template_fingerprint(&ensemble, Servers::Voters, &config_hashes);
     assert_eq!(found, "bfb5c4260fb49f55");
 }

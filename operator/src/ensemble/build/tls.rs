@@ -74,16 +74,16 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     settings
 }
 
-/// The directory with certificate, key and authorities, where there is TLS, for a template with this stamp. Earlier
+/// The directory with certificate, key and authorities, where there is TLS, for a template with this config hash. Earlier
 /// operators mounted the whole Secret.
-pub(super) fn volume(ensemble: &ValidatedEnsemble, stamp: &str) -> Option<Volume> {
+pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
     ensemble.tls.is_on().then(|| Volume {
         name: TLS_VOLUME.to_owned(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(ensemble.tls_secret_name()),
             // The group of the pod reads it, and nobody else.
             default_mode: Some(0o440),
-            items: (!is_earlier(stamp)).then(|| fields(ensemble)),
+            items: (!is_earlier(config_hash)).then(|| fields(ensemble)),
             ..SecretVolumeSource::default()
         }),
         ..Volume::default()

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_that_is_missing_is_told_from_an_object_that_is() {
+    fn a_kind_that_is_missing_is_distinguished_from_an_object_that_is() {
         let object: Status = serde_json::from_value(json!({
             "status": "Failure", "reason": "NotFound", "code": 404, "message": "x not found",
             "details": {"name": "demo-tls-issued", "group": "cert-manager.io", "kind": "certificates"},

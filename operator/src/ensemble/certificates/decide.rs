@@ -33,7 +33,7 @@ pub enum Cause {
     Unusable,
     /// It has ended.
     Ended,
-    /// Two thirds of its life are over.
+    /// Two thirds of its lifetime are over.
     Ageing,
     /// The ensemble has names that are not in it.
     Names,
@@ -141,7 +141,7 @@ fn worn(certificate: &Certificate, now: Timestamp) -> Option<Cause> {
     (now >= renewal(certificate)).then_some(Cause::Ageing)
 }
 
-/// When two thirds of the life of a certificate are over.
+/// When two thirds of the lifetime of a certificate are over.
 pub(super) fn renewal(certificate: &Certificate) -> Timestamp {
     let (from, to) = (
         certificate.not_before.as_second(),

@@ -12,11 +12,11 @@ use rcgen::{
 use super::read::end_of;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Life of an authority: ten years. Seconds.
-const AUTHORITY_LIFE_S: i64 = 10 * 365 * 86_400;
+/// Lifetime of an authority: ten years. Seconds.
+const AUTHORITY_LIFETIME_S: i64 = 10 * 365 * 86_400;
 
-/// Life of a certificate of the servers: ninety days. Seconds.
-const LEAF_LIFE_S: i64 = 90 * 86_400;
+/// Lifetime of a certificate of the servers: ninety days. Seconds.
+const LEAF_LIFETIME_S: i64 = 90 * 86_400;
 
 /// How far clocks of servers and clients may be behind the operator's. Seconds.
 const CLOCK_SKEW_S: i64 = 300;
@@ -51,7 +51,7 @@ pub(super) fn authority(
 ) -> Result<Pair, rcgen::Error> {
     let mut params = authority_params(ensemble);
     let seconds = now.as_second();
-    set_life(&mut params, seconds, seconds + AUTHORITY_LIFE_S);
+    set_validity(&mut params, seconds, seconds + AUTHORITY_LIFETIME_S);
     let key = KeyPair::generate()?;
     Ok(Pair {
         certificate: params.self_signed(&key)?.pem(),
@@ -92,8 +92,8 @@ pub(super) fn leaf(
     ];
     params.use_authority_key_identifier_extension = true;
     let seconds = now.as_second();
-    let ends = (seconds + LEAF_LIFE_S).min(authority_ends.as_second());
-    set_life(&mut params, seconds, ends);
+    let ends = (seconds + LEAF_LIFETIME_S).min(authority_ends.as_second());
+    set_validity(&mut params, seconds, ends);
     let key = KeyPair::generate()?;
     Ok(Pair {
         certificate: params.signed_by(&key, &issuer)?.pem(),
@@ -132,7 +132,7 @@ fn subject(ensemble: &ValidatedEnsemble, common_name: &str) -> DistinguishedName
 }
 
 /// Sets the first and the last second, both since 1970.
-fn set_life(params: &mut CertificateParams, from: i64, to: i64) {
+fn set_validity(params: &mut CertificateParams, from: i64, to: i64) {
     let time = |seconds: i64| {
         let since_1970 = Duration::from_secs(u64::try_from(seconds).unwrap_or(0));
         date_time_ymd(1970, 1, 1) + since_1970

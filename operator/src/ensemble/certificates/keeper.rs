@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_of_the_operator_are_told_from_those_of_people() {
+    fn secrets_of_the_operator_are_distinguished_from_those_of_people() {
         let owner = |kind: &str, uid: &str| {
             json!({"ownerReferences": [{
                 "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "name": "other", "uid": uid,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_operators_are_told_by_their_names() {
+    fn requests_of_operators_are_known_by_their_names() {
         let of = |request: &str| {
             let metadata = json!({"annotations": {REQUEST_ANNOTATION: request}});
             let secret: Secret = serde_json::from_value(json!({"metadata": metadata})).unwrap();

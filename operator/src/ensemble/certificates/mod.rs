@@ -2,7 +2,7 @@
 //! cert-manager signs, or that of a Secret that somebody else keeps.
 //!
 //! ```text
-//!   secrets (look) --> read --> decide, verdict --> issue --> secrets (write)
+//!   secrets (look) --> read --> decide, condition --> issue --> secrets (write)
 //!                               pure, `now` given   random
 //! ```
 //! The authority is in the Secret `NAME-ca`, which no server sees. The certificate of the servers, its key
@@ -10,6 +10,7 @@
 //! to the servers, and they take it while they run. So no certificate has a part in the template of pods.
 
 mod cert_manager;
+mod condition;
 mod decide;
 mod issue;
 mod keeper;
@@ -17,15 +18,14 @@ mod names;
 mod read;
 mod rules;
 mod secrets;
-mod verdict;
 
 pub use cert_manager::Requested;
+pub use condition::{condition, usable};
 pub use decide::{Cause, Due};
 pub use issue::IssueError;
 pub use read::{Authority, Certificate, Certificates, Leaf, Seen};
 pub use rules::{AllowedHostName, AllowedIssuer, Forbidden, IssuingRules, RuleError};
 pub(super) use secrets::{look, look_at_given, look_at_issued, write};
-pub use verdict::{usable, verdict};
 
 use k8s_openapi::jiff::Timestamp;
 

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn issuers_are_told_by_kind_group_and_name() {
+    fn issuers_are_identified_by_kind_group_and_name() {
         for allowed in [
             "ClusterIssuer/corp",
             "ClusterIssuer/*",

@@ -9,7 +9,7 @@ use super::decide::{self, renewal};
 use super::secrets::{Secrets, make};
 use super::*;
 use crate::crd::Listener;
-use crate::ensemble::plan::{Truth, Verdict};
+use crate::ensemble::plan::{Condition, ConditionStatus};
 use crate::fixtures::{issuer, listener, now, seconds_ago, valid_with_tls};
 
 const DAY_S: i64 = 86_400;
@@ -54,8 +54,8 @@ fn bytes<'a>(secret: Option<&'a Secret>, name: &str) -> &'a [u8] {
     &secret.unwrap().data.as_ref().unwrap()[name].0
 }
 
-fn verdict_of(of: &ValidatedEnsemble, seen: &Certificates, at: Timestamp) -> Verdict {
-    verdict(of, Some(seen), at).unwrap()
+fn condition_of(of: &ValidatedEnsemble, seen: &Certificates, at: Timestamp) -> Condition {
+    condition(of, Some(seen), at).unwrap()
 }
 
 /// The Secret of the servers as somebody else would keep it.
@@ -101,7 +101,7 @@ fn what_is_made_is_good_and_asks_for_nothing_more() {
 }
 
 #[test]
-fn certificate_is_renewed_when_two_thirds_of_its_life_are_over() {
+fn certificate_is_renewed_when_two_thirds_of_its_lifetime_are_over() {
     let ensemble = valid_with_tls(None);
     let secrets = fresh(&ensemble);
     let seen = secrets.certificates();
@@ -188,11 +188,11 @@ fn authority_ages_too_and_no_certificate_outlives_it() {
         ]
     );
     assert!(leaf_of(&secrets).signed);
-    let pair = |life_s: i64| {
+    let pair = |lifetime_s: i64| {
         let authority = fresh(&ensemble).authority.unwrap();
         let key = std::str::from_utf8(bytes(Some(&authority), KEY)).unwrap();
         let names = names::wanted(&ensemble);
-        let ends = seconds_ago(-life_s);
+        let ends = seconds_ago(-lifetime_s);
         let pair = issue::leaf(&ensemble, names, key, ends, now()).unwrap();
         read::end_of(&pair.certificate)
     };
@@ -205,18 +205,27 @@ fn condition_says_when_the_certificate_ends_and_stays_the_same() {
     let ensemble = valid_with_tls(None);
     let secrets = fresh(&ensemble);
     let seen = secrets.certificates();
-    let at_first = verdict_of(&ensemble, &seen, now());
-    assert_eq!((at_first.truth, at_first.reason), (Truth::True, "Renewed"));
+    let at_first = condition_of(&ensemble, &seen, now());
+    assert_eq!(
+        (at_first.status, at_first.reason),
+        (ConditionStatus::True, "Renewed")
+    );
     let ends = in_days(90).to_string();
     assert!(at_first.message.contains(&ends), "{}", at_first.message);
-    assert_eq!(verdict_of(&ensemble, &seen, in_days(30)), at_first);
-    let late = verdict_of(&ensemble, &seen, in_days(90));
-    assert_eq!((late.truth, late.reason), (Truth::False, "Ended"));
-    let absent = verdict(&ensemble, None, now()).unwrap();
-    assert_eq!((absent.truth, absent.reason), (Truth::False, "Issuing"));
+    assert_eq!(condition_of(&ensemble, &seen, in_days(30)), at_first);
+    let late = condition_of(&ensemble, &seen, in_days(90));
+    assert_eq!(
+        (late.status, late.reason),
+        (ConditionStatus::False, "Ended")
+    );
+    let absent = condition(&ensemble, None, now()).unwrap();
+    assert_eq!(
+        (absent.status, absent.reason),
+        (ConditionStatus::False, "Issuing")
+    );
     assert!(!usable(&ensemble, None) && usable(&ensemble, Some(&seen)));
     let plain = crate::fixtures::valid(3);
-    assert_eq!(verdict(&plain, None, now()), None);
+    assert_eq!(condition(&plain, None, now()), None);
     assert!(usable(&plain, None));
 }
 
@@ -224,9 +233,9 @@ fn condition_says_when_the_certificate_ends_and_stays_the_same() {
 fn secret_of_somebody_else_is_named_with_what_it_lacks() {
     let ensemble = valid_with_tls(Some("from-elsewhere"));
     let own = fresh(&valid_with_tls(None)).leaf.unwrap();
-    let check = |seen: &Certificates, at, truth, reason, part: &str| {
-        let found = verdict_of(&ensemble, seen, at);
-        assert_eq!((found.truth, found.reason), (truth, reason));
+    let check = |seen: &Certificates, at, status, reason, part: &str| {
+        let found = condition_of(&ensemble, seen, at);
+        assert_eq!((found.status, found.reason), (status, reason));
         assert!(found.message.contains(part), "{}", found.message);
         assert!(
             found.message.contains("from-elsewhere"),
@@ -235,7 +244,7 @@ fn secret_of_somebody_else_is_named_with_what_it_lacks() {
         );
         assert_eq!(due(&ensemble, Some(seen), at), None, "it is not ours");
     };
-    let no = Truth::False;
+    let no = ConditionStatus::False;
     check(&given(None), now(), no, "SecretMissing", "create it");
     let without = |name: &str| {
         let mut secret = own.clone();
@@ -259,14 +268,14 @@ fn secret_of_somebody_else_is_named_with_what_it_lacks() {
     check(
         &given(Some(&own)),
         now(),
-        Truth::True,
+        ConditionStatus::True,
         "Given",
         "is valid until",
     );
     check(
         &given(Some(&own)),
         in_days(88),
-        Truth::True,
+        ConditionStatus::True,
         "EndsSoon",
         "why",
     );
@@ -283,7 +292,7 @@ fn secret_of_somebody_else_is_named_with_what_it_lacks() {
         namespace: "elsewhere".to_owned(),
         ..ensemble.clone()
     };
-    let found = verdict_of(&elsewhere, &given(Some(&own)), now());
+    let found = condition_of(&elsewhere, &given(Some(&own)), now());
     assert_eq!(found.reason, "NamesMissing");
     assert!(
         found
@@ -338,36 +347,45 @@ fn an_issuer_is_asked_once_and_waited_for() {
         assert_eq!(due, Some(Due::Request));
     }
     let says = Requested::AsWanted(Some("no such issuer".to_owned()));
-    for (leaf, request, truth, reason, part) in [
+    for (leaf, request, status, reason, part) in [
         (
             None,
             Requested::NoKind,
-            Truth::False,
+            ConditionStatus::False,
             "IssuerMissing",
             "install cert-manager",
         ),
-        (None, says, Truth::False, "Issuing", "no such issuer"),
+        (
+            None,
+            says,
+            ConditionStatus::False,
+            "Issuing",
+            "no such issuer",
+        ),
         (
             None,
             Requested::AsWanted(None),
-            Truth::False,
+            ConditionStatus::False,
             "Issuing",
             "describe certificate",
         ),
         (
             Some(&own),
             Requested::AsWanted(None),
-            Truth::True,
+            ConditionStatus::True,
             "Issued",
             "cert-manager renews",
         ),
     ] {
         let seen = seen(leaf, request);
         assert_eq!(due(&ensemble, Some(&seen), now()), None, "{reason}");
-        let found = verdict_of(&ensemble, &seen, now());
-        assert_eq!((found.truth, found.reason), (truth, reason));
+        let found = condition_of(&ensemble, &seen, now());
+        assert_eq!((found.status, found.reason), (status, reason));
         assert!(found.message.contains(part), "{}", found.message);
-        assert_eq!(usable(&ensemble, Some(&seen)), truth == Truth::True);
+        assert_eq!(
+            usable(&ensemble, Some(&seen)),
+            status == ConditionStatus::True
+        );
     }
     let suspended = ValidatedEnsemble {
         suspend: true,
@@ -380,11 +398,14 @@ fn an_issuer_is_asked_once_and_waited_for() {
 }
 
 #[test]
-fn a_secret_that_servers_may_not_see_is_of_no_use_and_nothing_of_it_is_told() {
+fn a_secret_that_servers_may_not_see_is_of_no_use_and_nothing_of_it_is_reported() {
     let ensemble = valid_with_tls(Some("other-ca"));
     let seen = Certificates::refused("belongs to ensemble other".to_owned());
-    let found = verdict_of(&ensemble, &seen, now());
-    assert_eq!((found.truth, found.reason), (Truth::False, "SecretRefused"));
+    let found = condition_of(&ensemble, &seen, now());
+    assert_eq!(
+        (found.status, found.reason),
+        (ConditionStatus::False, "SecretRefused")
+    );
     let why = "Secret other-ca belongs to ensemble other, so servers may not use it; ";
     assert!(found.message.starts_with(why), "{}", found.message);
     assert!(!usable(&ensemble, Some(&seen)));

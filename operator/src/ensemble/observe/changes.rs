@@ -126,19 +126,19 @@ fn holds(pod: &Value, template: &Value) -> bool {
 mod tests {
     use super::*;
     use crate::crd::Spread;
-    use crate::ensemble::build::{Claims, Stamps, build};
+    use crate::ensemble::build::{Claims, ConfigHashes, build};
     use crate::ensemble::validate::ValidatedEnsemble;
     use crate::ensemble::zones::Zones;
     use crate::fixtures::valid;
 
     fn set(ensemble: &ValidatedEnsemble, known: &KnownSettings) -> StatefulSet {
-        let stamps = Stamps {
+        let config_hashes = ConfigHashes {
             known: [(ensemble.voter_set_name(), known.clone())].into(),
-            ..Stamps::default()
+            ..ConfigHashes::default()
         };
         let (members, claims) = (ensemble.founders(), Claims::wanted(ensemble));
         let zones = Zones::default();
-        build(ensemble, &members, 3, &claims, &stamps, &zones).voters
+        build(ensemble, &members, 3, &claims, &config_hashes, &zones).voters
     }
 
     /// What is said of a pod from before, to which others have added something, after this change.

@@ -7,7 +7,7 @@ mod changes;
 mod containers;
 mod departures;
 mod pods;
-mod surplus;
+mod prune;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,13 +30,13 @@ pub use self::departures::Departure;
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
 pub(super) use self::pods::read_pod;
-use self::surplus::surplus;
-pub use self::surplus::{Surplus, SurplusKind};
+use self::prune::to_prune;
+pub use self::prune::{Prunable, PrunableKind};
 pub use self::volumes::ServerVolume;
 use super::backup::BACKUP_ID;
 use super::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION, ensemble_selector};
 use super::certificates::{self, CertificateSource, Certificates};
-use super::endpoints::Reach;
+use super::endpoints::Exposure;
 use super::error::{Called, ReconcileError};
 use super::migration::{self, OldEnsemble};
 use super::observers::ObserverGroup;
@@ -68,9 +68,9 @@ pub struct Observed {
     /// Certificates, where there is TLS.
     pub certificates: Option<Certificates>,
     /// How the Services are reached that are there, by name.
-    pub services: BTreeMap<String, Reach>,
+    pub services: BTreeMap<String, Exposure>,
     /// Objects of the ensemble that are not wanted any more.
-    pub surplus: Vec<Surplus>,
+    pub to_prune: Vec<Prunable>,
     /// Versions of the objects that were read, by "Kind name": nothing is written over anything else.
     pub versions: BTreeMap<String, String>,
     /// Objects that carry our names but belong to someone else, as "Kind name".
@@ -111,11 +111,11 @@ pub struct ServerSet {
     /// When it was made.
     pub created: Option<Timestamp>,
     /// Number of pods that it is asked for: the ordinals from 0 on.
-    pub slots: u8,
+    pub voter_replicas: u8,
     /// Its uid and its version, the preconditions of its deletion.
     pub identity: SetIdentity,
-    /// The settings in its template, see `Stamps`; `None` before there was such a thing.
-    pub settings_stamp: Option<String>,
+    /// The settings in its template, see `ConfigHashes`; `None` before there was such a thing.
+    pub settings_hash: Option<String>,
     /// The settings that its templates were made with.
     pub known_settings: KnownSettings,
     /// Size of the volumes that it makes; `None` where it makes none.
@@ -207,8 +207,8 @@ pub async fn cluster<M: Members>(
             .and_then(containers::end_of_agent),
         report: None,
     };
-    let mut surplus = surplus(ensemble, &sets, &services, &budgets, &policies);
-    let old = old_ensemble(client, members, ensemble, &mut found, &mut surplus).await?;
+    let mut to_prune = to_prune(ensemble, &sets, &services, &budgets, &policies);
+    let old = old_ensemble(client, members, ensemble, &mut found, &mut to_prune).await?;
     let mut observed = Observed {
         voter_set,
         voters,
@@ -218,8 +218,8 @@ pub async fn cluster<M: Members>(
         backup,
         old,
         certificates,
-        services: services.iter().filter_map(Reach::of).collect(),
-        surplus,
+        services: services.iter().filter_map(Exposure::of).collect(),
+        to_prune,
         versions: found.versions,
         foreign: found.foreign,
         of_earlier: found.of_earlier,
@@ -234,7 +234,7 @@ async fn old_ensemble<M: Members>(
     members: &M,
     ensemble: &ValidatedEnsemble,
     found: &mut Found,
-    surplus: &mut Vec<Surplus>,
+    to_prune: &mut Vec<Prunable>,
 ) -> Result<OldEnsemble, ReconcileError> {
     let Some(spec) = &ensemble.migration else {
         return Ok(OldEnsemble::default());
@@ -257,8 +257,8 @@ async fn old_ensemble<M: Members>(
             format!("EndpointSlice {}", slice.name_any()),
             slice.metadata,
         );
-        surplus.extend(Surplus::unless_wanted(
-            SurplusKind::EndpointSlice,
+        to_prune.extend(Prunable::unless_wanted(
+            PrunableKind::EndpointSlice,
             &metadata,
             &wanted,
         ));
@@ -401,7 +401,7 @@ where
 impl From<StatefulSet> for ServerSet {
     fn from(set: StatefulSet) -> Self {
         let claim_size = claim_size(&set);
-        let settings_stamp = settings_stamp(&set);
+        let settings_hash = settings_hash(&set);
         let known_settings = known_settings(&set);
         let status = set.status.unwrap_or_default();
         let current = status.observed_generation >= set.metadata.generation;
@@ -412,7 +412,7 @@ impl From<StatefulSet> for ServerSet {
                 .and_then(|mut annotations| annotations.remove(TEMPLATE_ANNOTATION)),
             update_revision: status.update_revision.filter(|_| current),
             created: set.metadata.creation_timestamp.map(|time| time.0),
-            slots: set
+            voter_replicas: set
                 .spec
                 .and_then(|spec| spec.replicas)
                 .map_or(1, |replicas| u8::try_from(replicas).unwrap_or(u8::MAX)),
@@ -420,7 +420,7 @@ impl From<StatefulSet> for ServerSet {
                 uid: set.metadata.uid.unwrap_or_default(),
                 version: set.metadata.resource_version.unwrap_or_default(),
             },
-            settings_stamp,
+            settings_hash,
             known_settings,
             claim_size,
             terminating: set.metadata.deletion_timestamp.is_some(),
@@ -428,7 +428,7 @@ impl From<StatefulSet> for ServerSet {
     }
 }
 
-fn settings_stamp(set: &StatefulSet) -> Option<String> {
+fn settings_hash(set: &StatefulSet) -> Option<String> {
     let template = set.spec.as_ref()?.template.metadata.as_ref()?;
     let annotations = template.annotations.as_ref()?;
     annotations.get(SETTINGS_ANNOTATION).cloned()

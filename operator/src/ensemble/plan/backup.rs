@@ -1,6 +1,6 @@
 //! The pod of the backup, and that of the first voter after it has restored one.
 
-use super::conditions::{Truth, Verdict};
+use super::conditions::{Condition, ConditionStatus};
 use super::{RestartReason, Step};
 use crate::crd::condition_type;
 use crate::ensemble::backup::BACKUP_ID;
@@ -56,10 +56,10 @@ pub(super) fn release(step: Option<Step>, observed: &Observed) -> Option<Step> {
 }
 
 /// Whether the backup needs no closer look.
-pub(super) fn is_well(verdicts: &[Verdict]) -> bool {
-    let mut verdicts = verdicts.iter();
-    let backup = verdicts.find(|verdict| verdict.kind == condition_type::BACKUP_HEALTHY);
-    backup.is_none_or(|verdict| verdict.truth == Truth::True)
+pub(super) fn is_well(conditions: &[Condition]) -> bool {
+    let mut conditions = conditions.iter();
+    let backup = conditions.find(|condition| condition.kind == condition_type::BACKUP_HEALTHY);
+    backup.is_none_or(|condition| condition.status == ConditionStatus::True)
 }
 
 #[cfg(test)]

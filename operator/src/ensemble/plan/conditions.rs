@@ -19,7 +19,7 @@ use crate::ensemble::{backup, certificates};
 
 /// Status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Truth {
+pub enum ConditionStatus {
     /// It holds.
     True,
     /// It does not hold.
@@ -28,7 +28,7 @@ pub enum Truth {
     Unknown,
 }
 
-impl Truth {
+impl ConditionStatus {
     /// As the API writes it.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -41,35 +41,35 @@ impl Truth {
 
 /// One condition without its times.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct Condition {
     /// Type of the condition.
     pub kind: &'static str,
     /// Whether it holds.
-    pub truth: Truth,
+    pub status: ConditionStatus,
     /// A constant for programs.
     pub reason: &'static str,
     /// A sentence for people.
     pub message: String,
 }
 
-impl Verdict {
-    /// Puts a verdict together.
+impl Condition {
+    /// Puts a condition together.
     pub fn new(
         kind: &'static str,
-        truth: Truth,
+        status: ConditionStatus,
         reason: &'static str,
         message: impl Into<String>,
     ) -> Self {
         Self {
             kind,
-            truth,
+            status,
             reason,
             message: message.into(),
         }
     }
 }
 
-/// All that verdicts are drawn from.
+/// All that conditions are drawn from.
 pub(super) struct Facts<'a> {
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) observed: &'a Observed,
@@ -88,25 +88,25 @@ pub(super) struct Facts<'a> {
 }
 
 /// Whether nothing is under way and nothing is wrong.
-pub(super) fn at_rest(verdicts: &[Verdict]) -> bool {
-    verdicts.iter().all(|verdict| match verdict.kind {
+pub(super) fn at_rest(conditions: &[Condition]) -> bool {
+    conditions.iter().all(|condition| match condition.kind {
         condition_type::READY
         | condition_type::QUORUM_AVAILABLE
-        | condition_type::CERTIFICATES_VALID => verdict.truth == Truth::True,
+        | condition_type::CERTIFICATES_VALID => condition.status == ConditionStatus::True,
         // How the voters are spread is as it is.
         condition_type::DISRUPTION_SAFE | condition_type::ZONE_FAULT_TOLERANT => true,
         // The servers are well without a backup.
         condition_type::BACKUP_HEALTHY => true,
-        _ => verdict.truth == Truth::False,
+        _ => condition.status == ConditionStatus::False,
     })
 }
 
 impl Facts<'_> {
-    /// Returns one verdict for each condition.
-    pub(super) fn verdicts(&self, step: Option<&Step>) -> Vec<Verdict> {
+    /// Returns one condition for each condition.
+    pub(super) fn conditions(&self, step: Option<&Step>) -> Vec<Condition> {
         let quorum = self.quorum_available();
         let seen = self.observed.certificates.as_ref();
-        let certificates = certificates::verdict(self.ensemble, seen, self.now);
+        let certificates = certificates::condition(self.ensemble, seen, self.now);
         let ready = self.ready(&quorum);
         let ready = if self.ensemble.suspend {
             suspended(ready)
@@ -122,30 +122,30 @@ impl Facts<'_> {
             self.disruption_safe(),
             self.zone_fault_tolerant(),
         ];
-        let backup = backup::verdict(self.ensemble, self.observed, self.now);
+        let backup = backup::condition(self.ensemble, self.observed, self.now);
         let optional = certificates.into_iter().chain(backup);
         always.into_iter().chain(optional).collect()
     }
 
-    fn quorum_available(&self) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::QUORUM_AVAILABLE, truth, reason, message)
+    fn quorum_available(&self) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::QUORUM_AVAILABLE, status, reason, message)
         };
         let (needed, all) = (self.quorum.members.quorum(), self.voters());
         if let Some(leader) = self.quorum.leader {
             // No count of followers here: it would rewrite the status at every restart.
             let pod = self.pod_of(leader);
-            return verdict(
-                Truth::True,
+            return condition(
+                ConditionStatus::True,
                 "QuorumHealthy",
                 format!("{pod} is the leader, with a quorum"),
             );
         }
         if let Forming::Waits(why) = self.forming {
-            return verdict(Truth::False, "Forming", self.with_faults(why));
+            return condition(ConditionStatus::False, "Forming", self.with_faults(why));
         }
         if let Some(lost) = self.data_lost() {
-            return verdict(Truth::False, DATA_LOST, lost);
+            return condition(ConditionStatus::False, DATA_LOST, lost);
         }
         let ready = self.called_ready();
         if self.quorum.answered < needed && ready >= needed {
@@ -154,7 +154,7 @@ impl Facts<'_> {
                  check network policies between the operator and the pods",
                 self.quorum.answered
             );
-            return verdict(Truth::Unknown, "MembersUnreachable", message);
+            return condition(ConditionStatus::Unknown, "MembersUnreachable", message);
         }
         if self.quorum.answered < needed {
             let message = format!(
@@ -162,10 +162,10 @@ impl Facts<'_> {
                 self.quorum.answered,
                 self.missing_text()
             );
-            return verdict(Truth::False, "VotersMissing", message);
+            return condition(ConditionStatus::False, "VotersMissing", message);
         }
-        verdict(
-            Truth::False,
+        condition(
+            ConditionStatus::False,
             "NoLeader",
             format!(
                 "{} of {all} voters answer, but there is no leader with a quorum",
@@ -192,20 +192,24 @@ impl Facts<'_> {
             .count()
     }
 
-    fn ready(&self, quorum: &Verdict) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::READY, truth, reason, message)
+    fn ready(&self, quorum: &Condition) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::READY, status, reason, message)
         };
         let (serving, all) = (self.serving(), self.voters());
-        if quorum.truth != Truth::True {
-            return verdict(Truth::False, quorum.reason, quorum.message.clone());
+        if quorum.status != ConditionStatus::True {
+            return condition(
+                ConditionStatus::False,
+                quorum.reason,
+                quorum.message.clone(),
+            );
         }
         if serving < all {
             let message = format!(
                 "{serving} of {all} voters serve clients; {}",
                 self.missing_text()
             );
-            return verdict(Truth::False, "VotersNotServing", message);
+            return condition(ConditionStatus::False, "VotersNotServing", message);
         }
         let called_ready = self.called_ready();
         if called_ready < all {
@@ -218,12 +222,16 @@ impl Facts<'_> {
                  the client Service: waiting for the readiness probes of {}",
                 unready.join(", ")
             );
-            return verdict(Truth::False, "VotersNotReady", self.with_faults(&message));
+            return condition(
+                ConditionStatus::False,
+                "VotersNotReady",
+                self.with_faults(&message),
+            );
         }
         let wanted = self.ensemble.replicas;
         match (self.rollout, self.scaling) {
             (Rollout::Done, Scaling::Done) => {
-                let unlike = self.observers_ready(&verdict);
+                let unlike = self.observers_ready(&condition);
                 unlike
                     .or_else(|| self.settings(condition_type::READY))
                     .or_else(|| self.volumes(condition_type::READY))
@@ -234,29 +242,33 @@ impl Facts<'_> {
                         };
                         let message =
                             format!("all {all} voters{observers} serve clients and match the spec");
-                        verdict(Truth::True, "Converged", message)
+                        condition(ConditionStatus::True, "Converged", message)
                     })
             }
             (Rollout::Done, Scaling::Up { .. }) => {
                 let message = format!("{all} voters serve clients, and the spec wants {wanted}");
-                verdict(Truth::False, "ScalingUp", message)
+                condition(ConditionStatus::False, "ScalingUp", message)
             }
             (Rollout::Done, Scaling::Replacing { number, .. }) => {
                 let message = format!("{} to be replaced", counted(*number, "voter"));
-                verdict(Truth::False, "ReplacingVoter", message)
+                condition(ConditionStatus::False, "ReplacingVoter", message)
             }
             (Rollout::Done, Scaling::Down { .. }) => {
                 let message = format!("{all} voters serve clients, and the spec wants {wanted}");
-                verdict(Truth::False, "ScalingDown", message)
+                condition(ConditionStatus::False, "ScalingDown", message)
             }
             (Rollout::ObjectsPending, _) => {
                 let message = "all voters serve clients; writing the new spec to the StatefulSet and other \
                                objects";
-                verdict(Truth::False, "UpdatingObjects", message.to_owned())
+                condition(
+                    ConditionStatus::False,
+                    "UpdatingObjects",
+                    message.to_owned(),
+                )
             }
             (Rollout::Outdated { ids, .. }, _) => {
                 let message = format!("{} of {all} voters still run with the old spec", ids.len());
-                verdict(Truth::False, "RollingOut", message)
+                condition(ConditionStatus::False, "RollingOut", message)
             }
         }
     }
@@ -264,19 +276,23 @@ impl Facts<'_> {
     /// What keeps the observers from being as wanted.
     fn observers_ready(
         &self,
-        verdict: &impl Fn(Truth, &'static str, String) -> Verdict,
-    ) -> Option<Verdict> {
+        condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
+    ) -> Option<Condition> {
         let observers = self.observers;
         if observers.objects_pending {
             let message = "writing the StatefulSets of observers".to_owned();
-            return Some(verdict(Truth::False, "UpdatingObjects", message));
+            return Some(condition(
+                ConditionStatus::False,
+                "UpdatingObjects",
+                message,
+            ));
         }
         if observers.outdated > 0 {
             let message = format!(
                 "{} of {} observers still run with the old spec",
                 observers.outdated, observers.wanted
             );
-            return Some(verdict(Truth::False, "RollingOut", message));
+            return Some(condition(ConditionStatus::False, "RollingOut", message));
         }
         if observers.serving < observers.wanted {
             let message = format!(
@@ -285,52 +301,65 @@ impl Facts<'_> {
                 observers.wanted,
                 self.missing_text()
             );
-            return Some(verdict(Truth::False, "ObserversNotServing", message));
+            return Some(condition(
+                ConditionStatus::False,
+                "ObserversNotServing",
+                message,
+            ));
         }
-        (observers.surplus > 0).then(|| {
-            let message = format!("{} to remove", counted(observers.surplus, "observer"));
-            verdict(Truth::False, "ScalingDown", message)
+        (observers.to_prune > 0).then(|| {
+            let message = format!("{} to remove", counted(observers.to_prune, "observer"));
+            condition(ConditionStatus::False, "ScalingDown", message)
         })
     }
 
-    fn degraded(&self, quorum: &Verdict, certificates: Option<&Verdict>) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::DEGRADED, truth, reason, message)
+    fn degraded(&self, quorum: &Condition, certificates: Option<&Condition>) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::DEGRADED, status, reason, message)
         };
         // What the operator makes itself is there after its next look.
-        let bad = certificates.filter(|c| c.truth != Truth::True && c.reason != "Issuing");
+        let bad =
+            certificates.filter(|c| c.status != ConditionStatus::True && c.reason != "Issuing");
         if let Some(bad) = bad {
-            return verdict(Truth::True, bad.reason, bad.message.clone());
+            return condition(ConditionStatus::True, bad.reason, bad.message.clone());
         }
         if quorum.reason == DATA_LOST {
-            return verdict(Truth::True, DATA_LOST, quorum.message.clone());
+            return condition(ConditionStatus::True, DATA_LOST, quorum.message.clone());
         }
         if self.observed.voters.values().any(|voter| voter.crashing) {
-            return verdict(Truth::True, "VoterCrashing", self.missing_text());
+            return condition(ConditionStatus::True, "VoterCrashing", self.missing_text());
         }
         if self.observed.servers().any(|(_, server)| server.crashing) {
-            return verdict(Truth::True, "ObserverCrashing", self.missing_text());
+            return condition(
+                ConditionStatus::True,
+                "ObserverCrashing",
+                self.missing_text(),
+            );
         }
         if let Some(replaced) = self.replaced() {
-            return verdict(Truth::True, "VoterReplaced", replaced);
+            return condition(ConditionStatus::True, "VoterReplaced", replaced);
         }
         if self.stalled().is_some() {
-            return verdict(Truth::True, "DeadlineExceeded", self.missing_text());
+            return condition(
+                ConditionStatus::True,
+                "DeadlineExceeded",
+                self.missing_text(),
+            );
         }
         if let Some(fault) = self.fault() {
             return fault;
         }
         if self.observed.voters.values().any(|voter| voter.restoring) {
             let message = "a backup is being restored".to_owned();
-            return verdict(Truth::False, "AsExpected", message);
+            return condition(ConditionStatus::False, "AsExpected", message);
         }
         let created = self.observed.voter_set.as_ref().and_then(|set| set.created);
         let grown = self.is_older(created, START_GRACE_S);
-        if grown && quorum.truth == Truth::Unknown {
-            return verdict(Truth::True, quorum.reason, quorum.message.clone());
+        if grown && quorum.status == ConditionStatus::Unknown {
+            return condition(ConditionStatus::True, quorum.reason, quorum.message.clone());
         }
-        if grown && quorum.truth == Truth::False {
-            return verdict(Truth::True, "QuorumLost", quorum.message.clone());
+        if grown && quorum.status == ConditionStatus::False {
+            return condition(ConditionStatus::True, "QuorumLost", quorum.message.clone());
         }
         let late = |server: &ServerPod| {
             // Ready and yet silent: then the way from the operator to the pod is what is wrong.
@@ -339,15 +368,29 @@ impl Facts<'_> {
             silent || is_unready(server, self.now)
         };
         if self.observed.voters.values().any(late) {
-            return verdict(Truth::True, "VotersUnavailable", self.missing_text());
+            return condition(
+                ConditionStatus::True,
+                "VotersUnavailable",
+                self.missing_text(),
+            );
         }
         if self.observed.servers().any(|(_, server)| late(server)) {
-            return verdict(Truth::True, "ObserversUnavailable", self.missing_text());
+            return condition(
+                ConditionStatus::True,
+                "ObserversUnavailable",
+                self.missing_text(),
+            );
         }
         let small = self
             .settings(condition_type::DEGRADED)
             .or_else(|| self.volumes(condition_type::DEGRADED));
-        small.unwrap_or_else(|| verdict(Truth::False, "AsExpected", "nothing is wrong".to_owned()))
+        small.unwrap_or_else(|| {
+            condition(
+                ConditionStatus::False,
+                "AsExpected",
+                "nothing is wrong".to_owned(),
+            )
+        })
     }
 
     /// What to do about voters that others stand in for.
@@ -394,12 +437,12 @@ impl Facts<'_> {
 const DATA_LOST: &str = "QuorumDataLost";
 
 /// Ready, as long as the operator changes nothing: `kubectl get` shows the reason.
-fn suspended(ready: Verdict) -> Verdict {
+fn suspended(ready: Condition) -> Condition {
     let message = format!(
         "spec.suspend is set, so the operator changes nothing; {}",
         ready.message
     );
-    Verdict {
+    Condition {
         reason: "Suspended",
         message,
         ..ready

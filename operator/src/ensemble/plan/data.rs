@@ -1,5 +1,5 @@
 //! Whether the data of a quorum is gone: servers whose volumes are empty or damaged have no vote until a leader has
-//! brought them level, and where too few others are left, there is never going to be one.
+//! synchronized them, and where too few others are left, there is never going to be one.
 
 use k8s_openapi::jiff::Timestamp;
 

@@ -77,13 +77,13 @@ fn choose(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<Vec<Place
                 ));
             }
             History::Damaged => return Err(format!("the volume of {pod} is damaged")),
-            // Told in an earlier life of this operator.
+            // Told in an earlier process of this operator.
             History::Whole => {}
             History::Lost => empty.push(Place {
                 server_id: id,
                 pod,
                 ip,
-                life: report.life.clone(),
+                instance_id: report.instance_id.clone(),
             }),
         }
     }

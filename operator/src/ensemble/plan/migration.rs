@@ -12,8 +12,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use self::voters::Voters;
 use super::{
-    PACE_MOVING, PACE_STEP, Plan, Quorum, RestartReason, Step, recovery, rollout, seconds_since,
-    serves, settings,
+    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, recovery, rollout,
+    seconds_since, serves, settings,
 };
 use crate::crd::{MigrationStage, MigrationState, MigrationStatus};
 use crate::ensemble::build::{self, Claims, Servers};
@@ -43,8 +43,8 @@ pub(super) fn plan(
     observed: &Observed,
     now: Timestamp,
 ) -> Plan {
-    let stamps = settings::stamps(ensemble, observed);
-    let template = build::template_fingerprint(ensemble, Servers::Voters, &stamps);
+    let config_hashes = settings::config_hashes(ensemble, observed);
+    let template = build::template_fingerprint(ensemble, Servers::Voters, &config_hashes);
     let mut voters = Voters::read(ensemble, spec, observed);
     let may_act =
         !ensemble.suspend && certificates::usable(ensemble, observed.certificates.as_ref());
@@ -65,7 +65,7 @@ pub(super) fn plan(
         formation: ensemble.formation.clone(),
         recovery: recovery::plan(ensemble, observed, &Quorum::default()).record,
         migration: Some(record),
-        slots: ensemble.formation.voters,
+        voter_replicas: ensemble.formation.voters,
         claims: Claims {
             // Volumes grow afterwards.
             size: claim_size
@@ -74,12 +74,16 @@ pub(super) fn plan(
                 .clone(),
             ..Claims::wanted(ensemble)
         },
-        stamps,
+        config_hashes,
         step,
         operation,
         rests: false,
         // Nothing tells of the old pods, and the ensemble has a voter less while one moves.
-        look_again: if moves { PACE_STEP } else { PACE_MOVING },
+        look_again: if moves {
+            REQUEUE_AFTER_STEP
+        } else {
+            REQUEUE_PROGRESSING
+        },
     }
 }
 

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 
-pub use conditions::{Truth, Verdict};
+pub use conditions::{Condition, ConditionStatus};
 pub(crate) use formation::Forming;
 pub(crate) use observers::Observers;
 pub use quorum::Quorum;
@@ -39,7 +39,7 @@ pub(crate) use settings::Settings;
 pub use step::{Place, RestartReason, Step};
 pub(crate) use volumes::Growth;
 
-use super::build::{self, Claims, Servers, Stamps};
+use super::build::{self, Claims, ConfigHashes, Servers};
 use super::certificates;
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
@@ -56,20 +56,20 @@ const PROGRESS_DEADLINE_S: i64 = 600;
 /// How long pods may take to start before their absence is called a fault.
 const START_GRACE_S: i64 = 120;
 
-/// Pace while something moves; changes of objects come as events, roles of servers do not.
-const PACE_MOVING: Duration = Duration::from_secs(5);
+/// Interval while something moves; changes of objects come as events, roles of servers do not.
+const REQUEUE_PROGRESSING: Duration = Duration::from_secs(5);
 
-/// Pace after a step that is over when it was taken: the next one need not wait.
-const PACE_STEP: Duration = Duration::from_millis(500);
+/// Interval after a step that is over when it was taken: the next one need not wait.
+const REQUEUE_AFTER_STEP: Duration = Duration::from_millis(500);
 
-/// Pace at rest.
-pub(super) const PACE_RESTING: Duration = Duration::from_secs(30);
+/// Interval at rest.
+pub(super) const REQUEUE_IDLE: Duration = Duration::from_secs(30);
 
 /// What was concluded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// One verdict for each condition.
-    pub conditions: Vec<Verdict>,
+    /// One condition for each condition.
+    pub conditions: Vec<Condition>,
     /// Id of the server that leads with a quorum.
     pub leader: Option<u8>,
     /// The members, to be recorded before anything else is done.
@@ -81,11 +81,11 @@ pub struct Plan {
     /// How far the migration is, to be recorded likewise.
     pub migration: Option<MigrationStatus>,
     /// Number of pods of voters.
-    pub slots: u8,
+    pub voter_replicas: u8,
     /// What the StatefulSet of the voters says about their volumes.
     pub claims: Claims,
     /// The settings in the templates of pods.
-    pub stamps: Stamps,
+    pub config_hashes: ConfigHashes,
     /// The one step to take now.
     pub step: Option<Step>,
     /// What is being done; `None` at rest.
@@ -102,10 +102,18 @@ pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -
     if let Some(spec) = ensemble.migrating() {
         return migration::plan(ensemble, spec, observed, now);
     }
-    let stamps = settings::stamps(ensemble, observed);
-    let template = |servers: Servers<'_>| build::template_fingerprint(ensemble, servers, &stamps);
+    let config_hashes = settings::config_hashes(ensemble, observed);
+    let template =
+        |servers: Servers<'_>| build::template_fingerprint(ensemble, servers, &config_hashes);
     let plan = plan_towards(ensemble, &template, observed, now);
-    migration::keep_stopped(ensemble, observed, Plan { stamps, ..plan })
+    migration::keep_stopped(
+        ensemble,
+        observed,
+        Plan {
+            config_hashes,
+            ..plan
+        },
+    )
 }
 
 /// The same, for pods of the templates with these fingerprints.
@@ -167,10 +175,10 @@ fn plan_towards(
         hold: hold.as_ref(),
         now,
     };
-    let conditions = facts.verdicts(step.as_ref());
+    let conditions = facts.conditions(step.as_ref());
     let rests = conditions::at_rest(&conditions);
     Plan {
-        look_again: pace(step.as_ref(), rests && backup::is_well(&conditions)),
+        look_again: requeue_after(step.as_ref(), rests && backup::is_well(&conditions)),
         operation: facts.operation(step.as_ref()),
         conditions,
         leader: quorum.leader,
@@ -181,9 +189,9 @@ fn plan_towards(
         recovery: recovery.record,
         migration: None,
         members: quorum.members,
-        slots: scale.slots,
+        voter_replicas: scale.voter_replicas,
         claims: volumes.claims,
-        stamps: Stamps::default(),
+        config_hashes: ConfigHashes::default(),
         rests: rests && step.is_none(),
         step,
     }
@@ -223,12 +231,12 @@ fn is_held(step: &Step, settings: &Settings, rollouts: bool) -> bool {
 }
 
 /// When to look again at the latest.
-fn pace(step: Option<&Step>, resting: bool) -> Duration {
+fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
     match step {
-        Some(Step::Restart { .. } | Step::GrowVolume { .. }) => PACE_MOVING,
-        Some(_) => PACE_STEP,
-        None if resting => PACE_RESTING,
-        None => PACE_MOVING,
+        Some(Step::Restart { .. } | Step::GrowVolume { .. }) => REQUEUE_PROGRESSING,
+        Some(_) => REQUEUE_AFTER_STEP,
+        None if resting => REQUEUE_IDLE,
+        None => REQUEUE_PROGRESSING,
     }
 }
 
@@ -293,12 +301,12 @@ pub fn member_state(voter: Option<&ServerPod>) -> MemberState {
 }
 
 #[cfg(test)]
-mod complaints;
-#[cfg(test)]
 mod patience;
 #[cfg(test)]
+mod progress_tests;
+#[cfg(test)]
+pub(in crate::ensemble) mod random_tests;
+#[cfg(test)]
+mod regressions;
+#[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod told;
-#[cfg(test)]
-pub(in crate::ensemble) mod walks;

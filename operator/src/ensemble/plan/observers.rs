@@ -32,7 +32,7 @@ pub(crate) struct Observers {
     /// A pod that has been on its way for a short while.
     pub(super) coming: Option<String>,
     /// Pods that are not wanted any more.
-    pub(super) surplus: usize,
+    pub(super) to_prune: usize,
 }
 
 impl Observers {
@@ -109,7 +109,7 @@ pub(super) fn plan(
     };
     state.serving = seen.iter().filter(|s| wanted(s.id) && s.works()).count();
     let pods: usize = observed.observers.values().map(|g| g.pods.len()).sum();
-    state.surplus = pods - seen.iter().filter(|s| wanted(s.id)).count();
+    state.to_prune = pods - seen.iter().filter(|s| wanted(s.id)).count();
     state.outdated = seen.iter().filter(|s| s.outdated).count();
     let updated = || seen.iter().filter(|s| !s.outdated);
     if !state.objects_pending && !updated().any(Seen::works) {
@@ -193,7 +193,7 @@ fn choose(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::build::{Stamps, template_fingerprint};
+    use crate::ensemble::build::{ConfigHashes, template_fingerprint};
     use crate::ensemble::plan::plan as whole;
     use crate::fixtures::{healthy, now, seconds_ago, valid_with_observers};
 
@@ -202,8 +202,9 @@ mod tests {
         observed: &Observed,
         quorum: &Quorum,
     ) -> (Observers, Option<Step>) {
-        let template =
-            |servers: Servers<'_>| template_fingerprint(ensemble, servers, &Stamps::default());
+        let template = |servers: Servers<'_>| {
+            template_fingerprint(ensemble, servers, &ConfigHashes::default())
+        };
         plan(ensemble, &template, observed, quorum, now())
     }
 
@@ -383,10 +384,10 @@ mod tests {
         let mut observed = healthy(&valid_with_observers(6), 1);
         let quorum = Quorum::read(&ensemble, &observed);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
-        assert_eq!((state.wanted, state.serving, state.surplus), (3, 3, 3));
+        assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 3));
         assert_eq!(state.holds_voters(), None);
         observed = healthy(&ensemble, 1);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
-        assert_eq!((state.wanted, state.serving, state.surplus), (3, 3, 0));
+        assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 0));
     }
 }

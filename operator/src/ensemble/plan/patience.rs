@@ -1,7 +1,7 @@
 //! How long it waits for what, and how far behind somebody may be: to the second and to the proposal.
 
-use super::complaints::{formed, with_joiner};
-use super::tests::{said, verdict, without_data};
+use super::regressions::{formed, with_joiner};
+use super::tests::{condition, said, without_data};
 use super::*;
 use crate::crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE};
 use crate::ensemble::observe::Fault;
@@ -14,7 +14,7 @@ fn begins_after(seconds: i64, is_so: impl Fn(i64) -> bool) {
 }
 
 fn reason(observed: &Observed, kind: &str) -> &'static str {
-    verdict(&plan(&valid(3), observed, now()), kind).reason
+    condition(&plan(&valid(3), observed, now()), kind).reason
 }
 
 #[test]
@@ -78,13 +78,13 @@ fn two_away(seconds: i64) -> Observed {
 
 #[test]
 fn a_voter_that_is_away_waits_for_another_one_that_starts() {
-    let told = |observed: Observed| said(&plan(&valid(3), &observed, now()));
+    let reported = |observed: Observed| said(&plan(&valid(3), &observed, now()));
     let waits = "1 voter to restart; waiting for demo-voter-2, which is starting";
     let goes = "restarting demo-voter-0 with the new spec";
-    assert_eq!(told(two_away(20)), waits);
-    assert_eq!(told(two_away(200)), goes);
+    assert_eq!(reported(two_away(20)), waits);
+    assert_eq!(reported(two_away(200)), goes);
     // One that will not come back as it is has nothing to wait for.
-    assert_eq!(told(two_away(20).crashing(1)), goes);
+    assert_eq!(reported(two_away(20).crashing(1)), goes);
 }
 
 #[test]

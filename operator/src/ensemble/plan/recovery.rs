@@ -162,7 +162,10 @@ fn survivor<'a>(
 
 /// Servers that are no members and do not answer: one of them may have got a vote that nobody told of yet.
 fn unheard(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
-    let places = observed.voter_set.as_ref().map_or(0, |set| set.slots);
+    let places = observed
+        .voter_set
+        .as_ref()
+        .map_or(0, |set| set.voter_replicas);
     let others = (1..=places).filter(|id| !quorum.members.voters.contains(id));
     others.filter(|id| report_of(observed, *id).is_none())
 }

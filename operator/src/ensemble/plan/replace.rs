@@ -78,7 +78,7 @@ mod tests {
         if with_spare {
             let members = ensemble.founders().voters;
             come(ensemble, &mut observed, 4, &members);
-            observed.voter_set.as_mut().unwrap().slots = 4;
+            observed.voter_set.as_mut().unwrap().voter_replicas = 4;
         }
         observed
     }
@@ -95,7 +95,11 @@ mod tests {
                 ..valid(3)
             };
             let plan = concluded(&ensemble, &away(&ensemble, seconds, false));
-            assert_eq!((plan.slots, plan.step), (3, None), "{after:?} {seconds}");
+            assert_eq!(
+                (plan.voter_replicas, plan.step),
+                (3, None),
+                "{after:?} {seconds}"
+            );
         }
     }
 
@@ -103,7 +107,7 @@ mod tests {
     fn another_pod_comes_and_then_takes_the_vote_in_one_change() {
         let ensemble = replacing(3);
         let first = concluded(&ensemble, &away(&ensemble, 600, false));
-        assert_eq!((first.slots, first.step), (4, None));
+        assert_eq!((first.voter_replicas, first.step), (4, None));
         let second = concluded(&ensemble, &away(&ensemble, 600, true));
         let Some(Step::ReplaceVoter {
             joining, leaving, ..
@@ -129,14 +133,14 @@ mod tests {
         let ensemble = replacing(3);
         let mut observed = away(&ensemble, 100_000, false);
         observed.voter_mut(2).crashing = true;
-        assert_eq!(concluded(&ensemble, &observed).slots, 3);
+        assert_eq!(concluded(&ensemble, &observed).voter_replicas, 3);
     }
 
     #[test]
     fn without_a_quorum_nobody_is_replaced() {
         let ensemble = replacing(3);
         let observed = away(&ensemble, 100_000, false).leaderless();
-        assert_eq!(concluded(&ensemble, &observed).slots, 3);
+        assert_eq!(concluded(&ensemble, &observed).voter_replicas, 3);
     }
 
     /// All of these answer by a config of these voters.
@@ -158,10 +162,10 @@ mod tests {
         let ensemble = replacing(3);
         let observed = agreed(away(&ensemble, 7000, true), &[1, 3, 4].into());
         let plan = concluded(&ensemble, &observed);
-        assert_eq!((plan.slots, plan.step), (4, None));
-        let verdict = |kind: &str| plan.conditions.iter().find(|v| v.kind == kind).unwrap();
-        assert_eq!(verdict("Ready").reason, "Converged");
-        let degraded = verdict("Degraded");
+        assert_eq!((plan.voter_replicas, plan.step), (4, None));
+        let condition = |kind: &str| plan.conditions.iter().find(|v| v.kind == kind).unwrap();
+        assert_eq!(condition("Ready").reason, "Converged");
+        let degraded = condition("Degraded");
         assert_eq!(degraded.reason, "VoterReplaced");
         assert!(
             degraded.message.contains("demo-voter-1"),

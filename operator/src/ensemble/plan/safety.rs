@@ -2,28 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::conditions::{Facts, Truth, Verdict};
+use super::conditions::{Condition, ConditionStatus, Facts};
 use crate::crd::condition_type;
 
 impl Facts<'_> {
     /// Whether one voter may leave now without a loss of the quorum.
-    pub(super) fn disruption_safe(&self) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::DISRUPTION_SAFE, truth, reason, message)
+    pub(super) fn disruption_safe(&self) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::DISRUPTION_SAFE, status, reason, message)
         };
         let members = &self.quorum.members;
         if members.voters.len() == 1 {
             let message =
                 "there is only one voter: when it stops, no clients are served".to_owned();
-            return verdict(Truth::False, "SingleVoter", message);
+            return condition(ConditionStatus::False, "SingleVoter", message);
         }
         if self.quorum.leader.is_none() {
             let message = "there is no leader with a quorum".to_owned();
-            return verdict(Truth::False, "NoLeader", message);
+            return condition(ConditionStatus::False, "NoLeader", message);
         }
         if self.quorum.participants.len() > members.quorum() {
             let message = "one voter may stop without the loss of the quorum".to_owned();
-            return verdict(Truth::True, "OneVoterMayLeave", message);
+            return condition(ConditionStatus::True, "OneVoterMayLeave", message);
         }
         let absent = self.quorum.absent();
         let absent: Vec<String> = absent.iter().map(|id| self.ensemble.pod_of(*id)).collect();
@@ -31,13 +31,13 @@ impl Facts<'_> {
             "no voter may stop until {} follows the leader again",
             absent.join(", ")
         );
-        verdict(Truth::False, "NoVoterMayLeave", message)
+        condition(ConditionStatus::False, "NoVoterMayLeave", message)
     }
 
     /// Whether the voters of all zones but any one make a quorum.
-    pub(super) fn zone_fault_tolerant(&self) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::ZONE_FAULT_TOLERANT, truth, reason, message)
+    pub(super) fn zone_fault_tolerant(&self) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::ZONE_FAULT_TOLERANT, status, reason, message)
         };
         let members = &self.quorum.members;
         let mut zones: BTreeMap<&str, BTreeSet<u8>> = BTreeMap::new();
@@ -54,7 +54,7 @@ impl Facts<'_> {
                 "the zone of {} is unknown: it has no node, or its node has no zone label",
                 nowhere.join(", ")
             );
-            return verdict(Truth::Unknown, "ZonesUnknown", message);
+            return condition(ConditionStatus::Unknown, "ZonesUnknown", message);
         }
         let all = members.voters.len();
         let decisive = zones
@@ -63,14 +63,14 @@ impl Facts<'_> {
         match decisive {
             Some((zone, inside)) => {
                 let message = self.crowded(zone, inside);
-                verdict(Truth::False, "ZoneHoldsQuorum", message)
+                condition(ConditionStatus::False, "ZoneHoldsQuorum", message)
             }
             None => {
                 let message = format!(
                     "any one of {} zones may fail without the loss of the quorum",
                     zones.len()
                 );
-                verdict(Truth::True, "SpreadOverZones", message)
+                condition(ConditionStatus::True, "SpreadOverZones", message)
             }
         }
     }
@@ -113,9 +113,9 @@ mod tests {
         let found = plan
             .conditions
             .iter()
-            .find(|verdict| verdict.kind == kind)
+            .find(|condition| condition.kind == kind)
             .unwrap();
-        let shown = format!("{} {}", found.truth.as_str(), found.reason);
+        let shown = format!("{} {}", found.status.as_str(), found.reason);
         assert_eq!(shown, expected, "{}", found.message);
     }
 
@@ -163,8 +163,8 @@ mod tests {
         let mut observed = healthy(&ensemble, 3);
         observed.voter_mut(2).zone = Some("zone-3".to_owned());
         let plan = plan(&ensemble, &observed, now());
-        let mut verdicts = plan.conditions.iter();
-        let found = verdicts.find(|v| v.kind == ZONE_FAULT_TOLERANT).unwrap();
+        let mut conditions = plan.conditions.iter();
+        let found = conditions.find(|v| v.kind == ZONE_FAULT_TOLERANT).unwrap();
         // The leader stays where it is.
         for words in [
             "zone-3 has demo-voter-1, demo-voter-2",

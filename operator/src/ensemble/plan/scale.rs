@@ -28,7 +28,7 @@ pub(crate) enum Scaling {
     Replacing { number: usize, hold: Option<String> },
     /// Voters, or pods of former voters, are to go; `hold` says why none goes now.
     Down {
-        surplus: usize,
+        to_prune: usize,
         hold: Option<String>,
     },
 }
@@ -36,7 +36,7 @@ pub(crate) enum Scaling {
 /// Number of pods of voters, and what is to be done about the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Scale {
-    pub(super) slots: u8,
+    pub(super) voter_replicas: u8,
     pub(super) state: Scaling,
     pub(super) step: Option<Step>,
 }
@@ -60,32 +60,34 @@ pub(super) fn plan(
         founders
     };
     // A pod for each member, whatever somebody did to the StatefulSet.
-    let kept = set.map_or(again, |set| set.slots).max(quorum.highest);
+    let kept = set
+        .map_or(again, |set| set.voter_replicas)
+        .max(quorum.highest);
     let members = &quorum.members.voters;
     let wanted = replace::wanted(ensemble, lost);
-    let surplus: BTreeSet<u8> = members - &wanted;
+    let to_prune: BTreeSet<u8> = members - &wanted;
     let missing: BTreeSet<u8> = &wanted - members;
     // A pod for each voter, those too that others stand in for.
-    let slots = wanted.last().copied().unwrap_or(1).max(ensemble.replicas);
+    let voter_replicas = wanted.last().copied().unwrap_or(1).max(ensemble.replicas);
     if quorum.leader.is_none() {
-        return without_leader(ensemble, kept, surplus.len(), missing.len());
+        return without_leader(ensemble, kept, to_prune.len(), missing.len());
     }
-    if let Some(next) = missing.first().filter(|_| !surplus.is_empty()) {
-        let chosen = choose_replacement(ensemble, observed, quorum, (*next, &surplus), now);
+    if let Some(next) = missing.first().filter(|_| !to_prune.is_empty()) {
+        let chosen = choose_replacement(ensemble, observed, quorum, (*next, &to_prune), now);
         let (hold, step) = split(chosen);
-        let number = missing.len().min(surplus.len());
+        let number = missing.len().min(to_prune.len());
         return Scale {
-            slots: kept.max(slots),
+            voter_replicas: kept.max(voter_replicas),
             state: Scaling::Replacing { number, hold },
             step,
         };
     }
-    if let Some(victim) = surplus.last() {
+    if let Some(victim) = to_prune.last() {
         let (hold, step) = split(choose_removal(ensemble, observed, quorum, *victim));
-        let surplus = surplus.len();
+        let to_prune = to_prune.len();
         return Scale {
-            slots: kept,
-            state: Scaling::Down { surplus, hold },
+            voter_replicas: kept,
+            state: Scaling::Down { to_prune, hold },
             step,
         };
     }
@@ -93,24 +95,29 @@ pub(super) fn plan(
         let (hold, step) = split(choose_addition(ensemble, observed, quorum, *next, now));
         let missing = missing.len();
         return Scale {
-            slots: kept.max(slots),
+            voter_replicas: kept.max(voter_replicas),
             state: Scaling::Up { missing, hold },
             step,
         };
     }
-    shrink(ensemble, observed, quorum, (kept, slots))
+    shrink(ensemble, observed, quorum, (kept, voter_replicas))
 }
 
 /// Nobody can change the members: everything stays as it is.
-fn without_leader(ensemble: &ValidatedEnsemble, kept: u8, surplus: usize, missing: usize) -> Scale {
+fn without_leader(
+    ensemble: &ValidatedEnsemble,
+    kept: u8,
+    to_prune: usize,
+    missing: usize,
+) -> Scale {
     let hold = Some("waiting for a leader".to_owned());
-    let state = match (ensemble.formation.complete, surplus, missing) {
+    let state = match (ensemble.formation.complete, to_prune, missing) {
         (false, _, _) | (true, 0, 0) => Scaling::Done,
         (true, 0, missing) => Scaling::Up { missing, hold },
-        (true, surplus, _) => Scaling::Down { surplus, hold },
+        (true, to_prune, _) => Scaling::Down { to_prune, hold },
     };
     Scale {
-        slots: kept,
+        voter_replicas: kept,
         state,
         step: None,
     }
@@ -123,23 +130,23 @@ fn shrink(
     quorum: &Quorum,
     (kept, wanted): (u8, u8),
 ) -> Scale {
-    let surplus = usize::from(kept.saturating_sub(wanted));
-    let (slots, state) = if surplus == 0 {
+    let to_prune = usize::from(kept.saturating_sub(wanted));
+    let (voter_replicas, state) = if to_prune == 0 {
         (wanted, Scaling::Done)
     } else {
         match wait_for_config(ensemble, observed, quorum) {
             Ok(()) => {
                 let hold = None;
-                (wanted, Scaling::Down { surplus, hold })
+                (wanted, Scaling::Down { to_prune, hold })
             }
             Err(why) => {
                 let hold = Some(why);
-                (kept, Scaling::Down { surplus, hold })
+                (kept, Scaling::Down { to_prune, hold })
             }
         }
     };
     Scale {
-        slots,
+        voter_replicas,
         state,
         step: None,
     }
@@ -164,7 +171,7 @@ fn via(observed: &Observed, quorum: &Quorum) -> Result<Place, String> {
             server_id: leader,
             pod: voter.pod.clone(),
             ip: voter.ip?,
-            life: voter.report.as_ref()?.life.clone(),
+            instance_id: voter.report.as_ref()?.instance_id.clone(),
         })
     });
     place.ok_or_else(|| "waiting until the operator can reach the leader".to_owned())
@@ -216,20 +223,20 @@ fn choose_replacement(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-    (joining, surplus): (u8, &BTreeSet<u8>),
+    (joining, to_prune): (u8, &BTreeSet<u8>),
     now: Timestamp,
 ) -> Result<Step, String> {
     let via = via(observed, quorum)?;
     let absent = quorum.absent();
-    if let Some(other) = absent.difference(surplus).next() {
+    if let Some(other) = absent.difference(to_prune).next() {
         return Err(format!(
             "waiting for {} to follow the leader",
             ensemble.pod_of(*other)
         ));
     }
-    wait_until_level(ensemble, observed, quorum, joining, now)?;
-    let away = absent.intersection(surplus).next();
-    let leaving = away.or(surplus.last()).copied();
+    wait_until_in_sync(ensemble, observed, quorum, joining, now)?;
+    let away = absent.intersection(to_prune).next();
+    let leaving = away.or(to_prune.last()).copied();
     let leaving = leaving.ok_or("nothing to wait for")?;
     Ok(Step::ReplaceVoter {
         via,
@@ -255,7 +262,7 @@ fn choose_addition(
             ensemble.pod_of(*absent)
         ));
     }
-    wait_until_level(ensemble, observed, quorum, id, now)?;
+    wait_until_in_sync(ensemble, observed, quorum, id, now)?;
     Ok(Step::AddVoter {
         via,
         from: quorum.members.version,
@@ -265,7 +272,7 @@ fn choose_addition(
 }
 
 /// Says what is still missing before a server without a vote has what the others have, and stays.
-fn wait_until_level(
+fn wait_until_in_sync(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,

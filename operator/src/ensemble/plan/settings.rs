@@ -2,20 +2,20 @@
 //! take none.
 //!
 //! The ConfigMap is written, the kubelets bring it, and each server says which revision it has. Templates
-//! of pods keep the stamp of an earlier revision, so that nothing restarts, and so that a spec that is taken
-//! back is the template that the other pods are from; where a server says that it takes no settings, the stamp
+//! of pods keep the config hash of an earlier revision, so that nothing restarts, and so that a spec that is taken
+//! back is the template that the other pods are from; where a server says that it takes no settings, the config hash
 //! changes, and a rollout brings them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::conditions::{Facts, Truth, Verdict, shorten};
+use super::conditions::{Condition, ConditionStatus, Facts, shorten};
 use super::seconds_since;
 use crate::crd::{bare, condition_type, operation_type};
 use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::{
-    RUNTIME_KEYS, Servers, Stamps, settings_revision, template_fingerprint,
+    ConfigHashes, RUNTIME_KEYS, Servers, settings_revision, template_fingerprint,
 };
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -42,21 +42,23 @@ impl Settings {
     }
 }
 
-/// The stamps of all templates. One stays as it is while the servers from its template take settings while they run;
+/// The config hashes of all templates. One stays as it is while the servers from its template take settings while they run;
 /// that of an earlier operator only until something else changes its template.
-pub(super) fn stamps(ensemble: &ValidatedEnsemble, observed: &Observed) -> Stamps {
-    let mut stamps = Stamps::default();
+pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
+    let mut config_hashes = ConfigHashes::default();
     let mut keep =
         |servers: Servers<'_>, set: Option<&ServerSet>, pods: &BTreeMap<u8, ServerPod>| {
             let Some(set) = set else { return };
             let name = servers.set_name(ensemble);
             let kept = kept(ensemble, servers, set, pods);
-            stamps
-                .stamps
-                .extend(kept.map(|stamp| (name.clone(), stamp)));
+            config_hashes
+                .config_hashes
+                .extend(kept.map(|config_hash| (name.clone(), config_hash)));
             let used = pods.values().filter_map(|pod| pod.settings.as_ref());
             let used: BTreeSet<&String> = used.collect();
-            stamps.known.insert(name, set.known_settings.of_pods(&used));
+            config_hashes
+                .known
+                .insert(name, set.known_settings.of_pods(&used));
         };
     keep(
         Servers::Voters,
@@ -73,29 +75,30 @@ pub(super) fn stamps(ensemble: &ValidatedEnsemble, observed: &Observed) -> Stamp
         let pods = pods.map(|pod| (BACKUP_ID, pod.clone())).collect();
         keep(Servers::Backup, observed.backup.set.as_ref(), &pods);
     }
-    stamps
+    config_hashes
 }
 
-/// The stamp of a template that is there, if it may stay.
+/// The config hash of a template that is there, if it may stay.
 fn kept(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
     set: &ServerSet,
     pods: &BTreeMap<u8, ServerPod>,
 ) -> Option<String> {
-    let stamp = set.settings_stamp.clone()?;
-    let stamps = Stamps::from(BTreeMap::from([(
+    let config_hash = set.settings_hash.clone()?;
+    let config_hashes = ConfigHashes::from(BTreeMap::from([(
         servers.set_name(ensemble),
-        stamp.clone(),
+        config_hash.clone(),
     )]));
     let is_same = || {
-        let same = template_fingerprint(ensemble, servers, &stamps);
+        let same = template_fingerprint(ensemble, servers, &config_hashes);
         set.template_fingerprint.as_ref() == Some(&same)
     };
     // Pods from an older template restart anyway, and read the file then.
     let mut current = pods.values().filter(|p| p.revision == set.update_revision);
-    let stays = current.all(takes_settings) && (!servers.is_earlier(ensemble, &stamp) || is_same());
-    stays.then_some(stamp)
+    let stays =
+        current.all(takes_settings) && (!servers.is_earlier(ensemble, &config_hash) || is_same());
+    stays.then_some(config_hash)
 }
 
 /// Whether a server takes settings while it runs, as far as it says anything.
@@ -184,10 +187,10 @@ fn began(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
 
 impl Facts<'_> {
     /// What the settings mean for a condition; `None` when they are as wanted, or do not matter to it.
-    pub(super) fn settings(&self, kind: &'static str) -> Option<Verdict> {
-        let truth = |holds: &str| match kind == holds {
-            true => Truth::True,
-            false => Truth::False,
+    pub(super) fn settings(&self, kind: &'static str) -> Option<Condition> {
+        let status = |holds: &str| match kind == holds {
+            true => ConditionStatus::True,
+            false => ConditionStatus::False,
         };
         match self.settings {
             Settings::Taken => None,
@@ -197,14 +200,14 @@ impl Facts<'_> {
                      spec.config",
                     shorten(who.clone())
                 );
-                let truth = truth(condition_type::DEGRADED);
-                Some(Verdict::new(kind, truth, "SettingsRefused", message))
+                let status = status(condition_type::DEGRADED);
+                Some(Condition::new(kind, status, "SettingsRefused", message))
             }
             Settings::Waits { pods, late: false } => {
                 let message = format!("waiting for {} to apply its settings", list(pods));
-                let truth = truth(condition_type::PROGRESSING);
+                let status = status(condition_type::PROGRESSING);
                 let holds = kind != condition_type::DEGRADED;
-                holds.then(|| Verdict::new(kind, truth, "ChangingSettings", message))
+                holds.then(|| Condition::new(kind, status, "ChangingSettings", message))
             }
             Settings::Waits { pods, late: true } => {
                 let message = format!(
@@ -213,8 +216,8 @@ impl Facts<'_> {
                     list(pods),
                     TAKEN_WITHIN_S / 60
                 );
-                let truth = truth(condition_type::DEGRADED);
-                Some(Verdict::new(kind, truth, "SettingsNotTaken", message))
+                let status = status(condition_type::DEGRADED);
+                Some(Condition::new(kind, status, "SettingsNotTaken", message))
             }
         }
     }

@@ -16,8 +16,8 @@ pub struct Place {
     pub pod: String,
     /// Address of the pod.
     pub ip: IpAddr,
-    /// The life of the process that was seen.
-    pub life: String,
+    /// The instance id of the process that was seen.
+    pub instance_id: String,
 }
 
 /// A step that cannot be taken back, or that could cost something at the wrong moment.

@@ -35,19 +35,19 @@ fn conclusion(plan: &Plan) -> String {
 pub(super) fn said(plan: &Plan) -> String {
     match &plan.step {
         Some(step) => step.text(),
-        None => verdict(plan, PROGRESSING).message.clone(),
+        None => condition(plan, PROGRESSING).message.clone(),
     }
 }
 
-pub(super) fn verdict<'a>(plan: &'a Plan, kind: &str) -> &'a Verdict {
+pub(super) fn condition<'a>(plan: &'a Plan, kind: &str) -> &'a Condition {
     plan.conditions
         .iter()
-        .find(|verdict| verdict.kind == kind)
+        .find(|condition| condition.kind == kind)
         .unwrap()
 }
 
 fn reason(plan: &Plan, kind: &str) -> &'static str {
-    verdict(plan, kind).reason
+    condition(plan, kind).reason
 }
 
 #[track_caller]
@@ -58,13 +58,13 @@ fn check(name: &str, observed: Observed, expected: &str) {
 }
 
 #[track_caller]
-fn check_conditions(name: &str, observed: &Observed, expected: [(&str, Truth, &str); 4]) {
+fn check_conditions(name: &str, observed: &Observed, expected: [(&str, ConditionStatus, &str); 4]) {
     let plan = plan(&valid(3), observed, now());
-    for (kind, truth, reason) in expected {
-        let found = verdict(&plan, kind);
+    for (kind, status, reason) in expected {
+        let found = condition(&plan, kind);
         assert_eq!(
-            (found.truth, found.reason),
-            (truth, reason),
+            (found.status, found.reason),
+            (status, reason),
             "{name}: {kind}: {plan:#?}"
         );
     }
@@ -197,7 +197,7 @@ fn a_quorum_whose_volumes_are_lost_is_named_with_the_remedy() {
     let three = valid(3);
     let lost = plan(&three, &without_data(&[1, 3]), now());
     for kind in [READY, QUORUM_AVAILABLE, PROGRESSING, DEGRADED] {
-        let found = verdict(&lost, kind);
+        let found = condition(&lost, kind);
         assert_eq!(found.reason, "QuorumDataLost", "{kind}");
         for word in [
             "demo-voter-0, demo-voter-2",
@@ -208,19 +208,27 @@ fn a_quorum_whose_volumes_are_lost_is_named_with_the_remedy() {
         }
     }
     let all = plan(&three, &without_data(&[1, 2, 3]), now());
-    let message = &verdict(&all, DEGRADED).message;
+    let message = &condition(&all, DEGRADED).message;
     assert!(message.contains("no server has data"), "{message}");
-    let told = |observed: Observed| reason(&plan(&three, &observed, now()), QUORUM_AVAILABLE);
-    assert_eq!(told(without_data(&[1])), "NoLeader", "the others can elect");
+    let reported = |observed: Observed| reason(&plan(&three, &observed, now()), QUORUM_AVAILABLE);
+    assert_eq!(
+        reported(without_data(&[1])),
+        "NoLeader",
+        "the others can elect"
+    );
     // Whoever is silent may have data.
-    assert_eq!(told(without_data(&[1, 3]).silent(3)), "NoLeader");
+    assert_eq!(reported(without_data(&[1, 3]).silent(3)), "NoLeader");
     let mut led = without_data(&[1, 3]);
     let report = led.voter_mut(2).report.as_mut().unwrap();
     (report.serving, report.leader) = (true, Some(3));
-    assert_eq!(told(led), "NoLeader", "one of them was brought level since");
+    assert_eq!(
+        reported(led),
+        "NoLeader",
+        "one of them was brought level since"
+    );
     let mut starting = without_data(&[1, 3]);
     starting.voter_mut(3).created = Some(seconds_ago(5));
-    assert_eq!(told(starting), "NoLeader", "an election may go on");
+    assert_eq!(reported(starting), "NoLeader", "an election may go on");
 }
 
 #[test]
@@ -228,12 +236,18 @@ fn a_suspended_ensemble_says_so_where_people_look() {
     let mut three = valid(3);
     three.suspend = true;
     let rests = plan(&three, &healthy(&three, 2), now());
-    let ready = verdict(&rests, READY);
-    assert_eq!((ready.truth, ready.reason), (Truth::True, "Suspended"));
+    let ready = condition(&rests, READY);
+    assert_eq!(
+        (ready.status, ready.reason),
+        (ConditionStatus::True, "Suspended")
+    );
     assert!(ready.message.contains("spec.suspend"), "{}", ready.message);
     let away = plan(&three, &healthy(&three, 2).starting(1, 5), now());
-    let ready = verdict(&away, READY);
-    assert_eq!((ready.truth, ready.reason), (Truth::False, "Suspended"));
+    let ready = condition(&away, READY);
+    assert_eq!(
+        (ready.status, ready.reason),
+        (ConditionStatus::False, "Suspended")
+    );
     assert!(ready.message.contains("demo-voter-0"), "{}", ready.message);
 }
 
@@ -268,60 +282,64 @@ fn conditions_tell_what_is_wrong() {
         "at rest",
         &rest(),
         [
-            (READY, Truth::True, "Converged"),
-            (QUORUM_AVAILABLE, Truth::True, "QuorumHealthy"),
-            (PROGRESSING, Truth::False, "Converged"),
-            (DEGRADED, Truth::False, "AsExpected"),
+            (READY, ConditionStatus::True, "Converged"),
+            (QUORUM_AVAILABLE, ConditionStatus::True, "QuorumHealthy"),
+            (PROGRESSING, ConditionStatus::False, "Converged"),
+            (DEGRADED, ConditionStatus::False, "AsExpected"),
         ],
     );
     check_conditions(
         "one starting",
         &rest().starting(3, 5),
         [
-            (READY, Truth::False, "VotersNotServing"),
-            (QUORUM_AVAILABLE, Truth::True, "QuorumHealthy"),
-            (PROGRESSING, Truth::True, "WaitingForVoters"),
-            (DEGRADED, Truth::False, "AsExpected"),
+            (READY, ConditionStatus::False, "VotersNotServing"),
+            (QUORUM_AVAILABLE, ConditionStatus::True, "QuorumHealthy"),
+            (PROGRESSING, ConditionStatus::True, "WaitingForVoters"),
+            (DEGRADED, ConditionStatus::False, "AsExpected"),
         ],
     );
     check_conditions(
         "one crashing",
         &rest().crashing(1),
         [
-            (READY, Truth::False, "VotersNotServing"),
-            (QUORUM_AVAILABLE, Truth::True, "QuorumHealthy"),
-            (PROGRESSING, Truth::True, "WaitingForVoters"),
-            (DEGRADED, Truth::True, "VoterCrashing"),
+            (READY, ConditionStatus::False, "VotersNotServing"),
+            (QUORUM_AVAILABLE, ConditionStatus::True, "QuorumHealthy"),
+            (PROGRESSING, ConditionStatus::True, "WaitingForVoters"),
+            (DEGRADED, ConditionStatus::True, "VoterCrashing"),
         ],
     );
     check_conditions(
         "two gone",
         &rest().missing(1).missing(2),
         [
-            (READY, Truth::False, "VotersMissing"),
-            (QUORUM_AVAILABLE, Truth::False, "VotersMissing"),
-            (PROGRESSING, Truth::True, "WaitingForVoters"),
-            (DEGRADED, Truth::True, "QuorumLost"),
+            (READY, ConditionStatus::False, "VotersMissing"),
+            (QUORUM_AVAILABLE, ConditionStatus::False, "VotersMissing"),
+            (PROGRESSING, ConditionStatus::True, "WaitingForVoters"),
+            (DEGRADED, ConditionStatus::True, "QuorumLost"),
         ],
     );
     check_conditions(
         "election",
         &rest().leaderless(),
         [
-            (READY, Truth::False, "NoLeader"),
-            (QUORUM_AVAILABLE, Truth::False, "NoLeader"),
-            (PROGRESSING, Truth::True, "WaitingForVoters"),
-            (DEGRADED, Truth::True, "QuorumLost"),
+            (READY, ConditionStatus::False, "NoLeader"),
+            (QUORUM_AVAILABLE, ConditionStatus::False, "NoLeader"),
+            (PROGRESSING, ConditionStatus::True, "WaitingForVoters"),
+            (DEGRADED, ConditionStatus::True, "QuorumLost"),
         ],
     );
     check_conditions(
         "operator cut off",
         &rest().silent(1).silent(2).silent(3),
         [
-            (READY, Truth::False, "MembersUnreachable"),
-            (QUORUM_AVAILABLE, Truth::Unknown, "MembersUnreachable"),
-            (PROGRESSING, Truth::True, "WaitingForVoters"),
-            (DEGRADED, Truth::True, "MembersUnreachable"),
+            (READY, ConditionStatus::False, "MembersUnreachable"),
+            (
+                QUORUM_AVAILABLE,
+                ConditionStatus::Unknown,
+                "MembersUnreachable",
+            ),
+            (PROGRESSING, ConditionStatus::True, "WaitingForVoters"),
+            (DEGRADED, ConditionStatus::True, "MembersUnreachable"),
         ],
     );
 }
@@ -330,7 +348,7 @@ fn conditions_tell_what_is_wrong() {
 fn crash_message_carries_the_last_words_of_the_server() {
     let three = valid(3);
     let plan = plan(&three, &healthy(&three, 2).crashing(1), now());
-    let message = &verdict(&plan, DEGRADED).message;
+    let message = &condition(&plan, DEGRADED).message;
     assert!(
         message.contains("demo-voter-0 crashes (ended with code 1: zoo.cfg"),
         "{message}"
@@ -351,7 +369,7 @@ fn a_server_that_was_killed_has_no_wrong_setting() {
         let mut observed = healthy(&three, 2).crashing(1);
         observed.voter_mut(1).fault = Some(fault);
         let plan = plan(&three, &observed, now());
-        let found = verdict(&plan, DEGRADED);
+        let found = condition(&plan, DEGRADED);
         assert_eq!(found.reason, "VoterCrashing", "{fault:?}");
         assert!(found.message.contains(remedy), "{}", found.message);
     }
@@ -402,11 +420,14 @@ fn nothing_is_restarted_into_a_secret_that_is_not_there() {
     let plan = plan(&ensemble, &observed, now());
     assert_eq!(plan.step, None);
     assert_eq!(reason(&plan, CERTIFICATES_VALID), "SecretMissing");
-    let degraded = verdict(&plan, DEGRADED);
-    assert_eq!(degraded.truth, Truth::True);
+    let degraded = condition(&plan, DEGRADED);
+    assert_eq!(degraded.status, ConditionStatus::True);
     assert_eq!(degraded.reason, "SecretMissing");
     let without_tls = super::plan(&valid(3), &healthy(&valid(3), 2), now());
-    let mut kinds = without_tls.conditions.iter().map(|verdict| verdict.kind);
+    let mut kinds = without_tls
+        .conditions
+        .iter()
+        .map(|condition| condition.kind);
     assert!(kinds.all(|kind| kind != CERTIFICATES_VALID));
 }
 
@@ -484,7 +505,7 @@ fn pods_that_do_not_run_are_named_with_the_reason_and_the_remedy() {
     ] {
         let plan = with(fault, trouble, 15);
         for (kind, reason) in [(DEGRADED, reason), (READY, "VotersNotServing")] {
-            let found = verdict(&plan, kind);
+            let found = condition(&plan, kind);
             assert_eq!(found.reason, reason, "{fault:?}");
             let pod = format!("demo-voter-2 is not running yet ({trouble}); ");
             for words in [pod.as_str(), remedy] {
@@ -493,7 +514,7 @@ fn pods_that_do_not_run_are_named_with_the_reason_and_the_remedy() {
         }
     }
     let binds = with(Fault::Place, "pod has unbound immediate claims", 3);
-    assert_eq!(verdict(&binds, DEGRADED).truth, Truth::False);
+    assert_eq!(condition(&binds, DEGRADED).status, ConditionStatus::False);
 }
 
 #[test]
@@ -506,7 +527,7 @@ fn an_ensemble_that_does_not_begin_says_why() {
     voter.trouble = Some("ErrImagePull: no such tag".to_owned());
     let plan = plan(&young, &observed, now());
     for kind in [READY, QUORUM_AVAILABLE, PROGRESSING] {
-        let found = verdict(&plan, kind);
+        let found = condition(&plan, kind);
         assert_eq!(found.reason, "Forming", "{kind}");
         assert!(found.message.contains("no such tag"), "{}", found.message);
     }
@@ -515,13 +536,13 @@ fn an_ensemble_that_does_not_begin_says_why() {
 #[test]
 fn a_pod_that_serves_and_is_never_ready_is_no_small_matter() {
     let three = valid(3);
-    let told = |seconds| {
+    let reported = |seconds| {
         let plan = plan(&three, &healthy(&three, 2).unready(3, seconds), now());
-        let found = verdict(&plan, DEGRADED);
+        let found = condition(&plan, DEGRADED);
         (found.reason, found.message.clone())
     };
-    assert_eq!(told(30).0, "AsExpected");
-    let (reason, message) = told(300);
+    assert_eq!(reported(30).0, "AsExpected");
+    let (reason, message) = reported(300);
     assert_eq!(reason, "VotersUnavailable");
     let expected = "demo-voter-2 serves clients, but its pod is not ready";
     assert_eq!(message, expected);

@@ -6,7 +6,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::conditions::{Facts, Truth, Verdict, counted};
+use super::conditions::{Condition, ConditionStatus, Facts, counted};
 use super::{Observers, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since};
 use crate::crd::{Retention, condition_type};
 use crate::ensemble::build::Claims;
@@ -86,7 +86,7 @@ fn look(
 ) -> (Growth, Option<Step>) {
     let wanted = &ensemble.storage_size;
     // A former voter's volume may grow when it is used again.
-    let used = observed.volumes.range(..=set.slots);
+    let used = observed.volumes.range(..=set.voter_replicas);
     let (growing, rest): (Vec<_>, Vec<_>) = used
         .map(|(id, volume)| (*id, volume))
         .partition(|(_, volume)| grows(volume));
@@ -223,7 +223,7 @@ fn recreate(
         return Err(format!("waiting for {} to stop", voter.pod));
     }
     rollout::wait_for_all(ensemble, observed, others.quorum, now)?;
-    let mut used = observed.volumes.range(..=set.slots);
+    let mut used = observed.volumes.range(..=set.voter_replicas);
     if let Some((_, owned)) = used.find(|(_, volume)| volume.owned) {
         let claim = &owned.claim;
         return Err(format!(
@@ -239,25 +239,38 @@ fn recreate(
 
 impl Facts<'_> {
     /// What the volumes mean for a condition; `None` when they are as wanted, or do not matter to it.
-    pub(super) fn volumes(&self, kind: &'static str) -> Option<Verdict> {
+    pub(super) fn volumes(&self, kind: &'static str) -> Option<Condition> {
         let size = &self.ensemble.storage_size;
         match self.growth {
             Growth::Done => None,
             Growth::Refused(why) => {
                 let holds = kind == condition_type::DEGRADED;
-                let truth = if holds { Truth::True } else { Truth::False };
-                Some(Verdict::new(kind, truth, "VolumesCannotGrow", why.clone()))
+                let status = if holds {
+                    ConditionStatus::True
+                } else {
+                    ConditionStatus::False
+                };
+                Some(Condition::new(
+                    kind,
+                    status,
+                    "VolumesCannotGrow",
+                    why.clone(),
+                ))
             }
             Growth::Going { .. } if kind == condition_type::DEGRADED => None,
             Growth::Going { left, hold } => {
                 let holds = kind == condition_type::PROGRESSING;
-                let truth = if holds { Truth::True } else { Truth::False };
+                let status = if holds {
+                    ConditionStatus::True
+                } else {
+                    ConditionStatus::False
+                };
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = match left {
                     0 => format!("all volumes have {size}, and the StatefulSet is next; {hold}"),
                     left => format!("{} to grow to {size}; {hold}", counted(*left, "volume")),
                 };
-                Some(Verdict::new(kind, truth, "GrowingVolumes", message))
+                Some(Condition::new(kind, status, "GrowingVolumes", message))
             }
         }
     }

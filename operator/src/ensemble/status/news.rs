@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn an_eviction_and_a_crash_are_told_once_each() {
+    fn an_eviction_and_a_crash_are_reported_once_each() {
         let (rests, none) = look(None, &healthy(&valid(3), 1));
         assert_eq!(none, []);
         let mut evicted = healthy(&valid(3), 1).starting(3, 5);
@@ -83,12 +83,12 @@ mod tests {
             words: "was evicted from node3".to_owned(),
         });
         let (status, news) = look(Some(&rests), &evicted);
-        let told = News {
+        let reported = News {
             pod: "demo-voter-2".to_owned(),
             reason: "Evicted",
             text: "demo-voter-2 was evicted from node3".to_owned(),
         };
-        assert_eq!(news, [told]);
+        assert_eq!(news, [reported]);
         assert_eq!(look(Some(&status), &evicted).1, [], "it is known");
         let crashes = healthy(&valid(3), 1).crashing(2);
         let (status, news) = look(Some(&status), &crashes);

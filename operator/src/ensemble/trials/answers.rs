@@ -1,7 +1,7 @@
 //! The bad days of an API server: it answers 409, 429 and 500, cuts connections before or after it did
 //! what it was asked for, and is away for a while.
 
-use crate::ensemble::plan::walks::dice::Dice;
+use crate::ensemble::plan::random_tests::dice::Dice;
 
 /// What becomes of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,8 +16,8 @@ use super::{NAME, clock};
 use crate::calls::Target;
 use crate::ensemble::certificates::IssuingRules;
 use crate::ensemble::membership::Membership;
-use crate::ensemble::plan::walks::dice::Dice;
-use crate::ensemble::plan::walks::servers::Servers;
+use crate::ensemble::plan::random_tests::dice::Dice;
+use crate::ensemble::plan::random_tests::servers::Servers;
 use crate::ensemble::validate::VOTER_ID_MAX;
 use crate::members::{
     ConfigVersion, Credential, History, MemberReport, ReportedConfig, ReportedRole,
@@ -142,7 +142,7 @@ impl Cluster {
         self.witness.tell(format!("event: {note}"));
         if note.starts_with("restarting ") && !note.contains(pod) {
             self.witness
-                .complain(format!("an event about {pod} says: {note}"));
+                .violation(format!("an event about {pod} says: {note}"));
         }
     }
 
@@ -182,7 +182,7 @@ impl Cluster {
                 self.witness.disruptive(caller, &self.holder(), &what);
                 if body.pointer("/preconditions/uid").is_none() {
                     self.witness
-                        .complain(format!("{caller} {what} without its uid"));
+                        .violation(format!("{caller} {what} without its uid"));
                 }
                 let answer = self.store.delete(target, &body);
                 if resource == "statefulsets" && answer.is_ok() {
@@ -211,7 +211,7 @@ impl Cluster {
         if options["propagationPolicy"] == "Orphan" {
             self.orphaned.insert(name.to_owned());
         } else if name.ends_with("-voter") {
-            self.witness.complain(format!("{name} goes with its pods"));
+            self.witness.violation(format!("{name} goes with its pods"));
         }
     }
 
@@ -221,7 +221,7 @@ impl Cluster {
         let places = set["spec"]["replicas"].as_u64().unwrap_or(0);
         if text(set, "/metadata/name").ends_with("-voter") && places < u64::from(highest) {
             let what = format!("{places} places, and {highest} is a member");
-            self.witness.complain(what);
+            self.witness.violation(what);
         }
     }
 
@@ -261,7 +261,7 @@ impl Cluster {
         let uid = text(options, "/preconditions/uid");
         if uid.is_empty() {
             self.witness
-                .complain(format!("{caller} {what} without its uid"));
+                .violation(format!("{caller} {what} without its uid"));
         }
         let pod = self.pods.get(name).ok_or(404_u16)?;
         if pod.uid != uid {
@@ -338,7 +338,7 @@ impl Cluster {
         let runs = |pod: &Pod| pod.server_id == id && pod.running && pod.ends_at.is_none();
         self.pods.values().any(runs).then(|| MemberReport {
             server_id: id,
-            life: String::new(),
+            instance_id: String::new(),
             role: if lead.is_some() {
                 ReportedRole::Observer
             } else {
@@ -386,7 +386,7 @@ impl Cluster {
         self.bring_settings();
         self.servers.elect(&mut self.dice);
         for id in self.servers.up.clone() {
-            self.servers.level(id);
+            self.servers.sync(id);
         }
         for name in self.pods.keys().cloned().collect::<Vec<_>>() {
             let id = self.pods[&name].server_id;
@@ -397,7 +397,7 @@ impl Cluster {
         }
         self.witness_those_back();
         if let Some(lost) = self.servers.lost.clone() {
-            self.witness.complain(lost);
+            self.witness.violation(lost);
         }
     }
 
@@ -534,7 +534,7 @@ impl Cluster {
             && self.servers.members().voters.len() == wanted
             && self.pods.len() == wanted + self.observers_wanted() + self.backups()
             && self.pods.values().all(settled)
-            && self.has_no_surplus(wanted)
+            && self.has_nothing_to_prune(wanted)
     }
 
     /// Servers whose files are backed up.
@@ -543,7 +543,7 @@ impl Cluster {
     }
 
     /// Whether each zone has its objects, nothing else has, and only more than one voter a budget.
-    fn has_no_surplus(&self, voters: usize) -> bool {
+    fn has_nothing_to_prune(&self, voters: usize) -> bool {
         let zones = self.ensemble().pointer("/spec/observers/zones");
         let zones = zones.and_then(Value::as_array).map_or(0, Vec::len);
         let budgets = usize::from(voters > 1) + usize::from(zones > 0);

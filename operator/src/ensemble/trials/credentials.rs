@@ -16,12 +16,12 @@ use tracing::{Dispatch, Event, Metadata, Subscriber};
 use super::api::client;
 use super::cluster::Cluster;
 use super::members::STRANGER;
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
 use super::store::{target, text};
-use super::story::{OPERATIONS, lease_runs_out, tell};
 use super::{NAMESPACE, World};
 use crate::failpoints::{Action, Failpoints, Switch};
 use crate::key;
-use crate::members::{Credential, KEY_LEN, MasterKey};
+use crate::members::{Credential, KEY_LEN, RootKey};
 
 /// Name of the Secret with the key.
 const SECRET: &str = "quorate-operator-key";
@@ -44,7 +44,7 @@ fn rotate(cluster: &mut Cluster, key: u8) {
 
 /// The credential that follows from the first byte of a key.
 fn credential(cluster: &Cluster, key: u8) -> Credential {
-    let key = MasterKey::from_bytes(&[key; KEY_LEN]).unwrap();
+    let key = RootKey::from_bytes(&[key; KEY_LEN]).unwrap();
     key.credential(text(cluster.ensemble(), "/metadata/uid"))
 }
 
@@ -53,8 +53,8 @@ fn uids(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 fn strangers(cluster: &Cluster) -> usize {
-    let story = cluster.witness.story.iter();
-    story.filter(|line| line.contains(STRANGER)).count()
+    let scenario = cluster.witness.scenario.iter();
+    scenario.filter(|line| line.contains(STRANGER)).count()
 }
 
 /// Whether each server has exactly the new digest.
@@ -81,8 +81,8 @@ async fn a_new_key_comes_wherever_an_operator_ends_and_restarts_nobody() {
                 .into_iter()
                 .collect()
         };
-        let told = tell(&world, switches).await;
-        assert_eq!(told.err(), None, "{site}");
+        let reported = tell(&world, switches).await;
+        assert_eq!(reported.err(), None, "{site}");
         let cluster = world.cluster();
         assert!(has_taken(&cluster, 1), "{site}");
         assert!(uids(&cluster).is_superset(&before), "{site}: restarted");
@@ -90,7 +90,7 @@ async fn a_new_key_comes_wherever_an_operator_ends_and_restarts_nobody() {
             strangers(&cluster),
             0,
             "{site}: {:?}",
-            cluster.witness.story
+            cluster.witness.scenario
         );
     }
 }
@@ -213,7 +213,7 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     let log = recorder.0.lock().unwrap().clone();
     assert!(log.contains("condition changed"), "{log}");
     let status = cluster.ensemble()["status"].to_string();
-    let events = cluster.witness.story.join("\n");
+    let events = cluster.witness.scenario.join("\n");
     assert!(
         events.contains("event: making demo-voter-1 a voter"),
         "{events}"

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use super::World;
 use super::neighbours::{operator, work};
 use super::refused_objects::events;
-use super::story::{OPERATIONS, lease_runs_out, tell};
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
 
 #[tokio::test]
-async fn a_change_by_hand_that_is_undone_is_told_with_its_field_and_who_made_it() {
+async fn a_change_by_hand_that_is_undone_is_reported_with_its_field_and_who_made_it() {
     let world = World::new(OPERATIONS[1].prepare().await);
     {
         let mut cluster = world.cluster();
@@ -32,7 +32,7 @@ async fn a_change_by_hand_that_is_undone_is_told_with_its_field_and_who_made_it(
 }
 
 #[tokio::test]
-async fn what_was_removed_is_told_of_once_it_is_back() {
+async fn what_was_removed_is_reported_once_it_is_back() {
     let world = World::new(OPERATIONS[0].prepare().await);
     let operator = operator(&world, "quorate-operator", "registry.example/quorate:1").await;
     work(&world, &[&operator], 50).await;

@@ -1,7 +1,7 @@
 //! The operator ends at each failpoint of each operation, early and late, or gets an error there.
 
 use super::World;
-use super::story::{OPERATIONS, Operation, Reached, outcome, tell};
+use super::scenario::{OPERATIONS, Operation, Reached, outcome, tell};
 use crate::failpoints::{Action, Site, Switch};
 
 /// An operation that nobody disturbs, and how often it reaches each failpoint.
@@ -43,9 +43,9 @@ async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<Swit
     let start = operation.prepare().await;
     for (site, often) in reached {
         let world = World::new(start.clone());
-        let told = tell(&world, |number| how(site, often, number)).await;
-        let told = told.map_err(|why| format!("{} at {site}: {why}", operation.name));
-        assert_eq!(told.err(), None);
+        let reported = tell(&world, |number| how(site, often, number)).await;
+        let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
+        assert_eq!(reported.err(), None);
         assert_eq!(outcome(&world), expected, "{} at {site}", operation.name);
     }
 }

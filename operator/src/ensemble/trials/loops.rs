@@ -15,7 +15,7 @@ use super::World;
 use super::api::client;
 use super::cluster::Cluster;
 use super::migrated::migrate;
-use super::story::{OPERATIONS, tell};
+use super::scenario::{OPERATIONS, tell};
 use crate::crd::ZkEnsemble;
 use crate::failpoints::{Failpoints, Site};
 

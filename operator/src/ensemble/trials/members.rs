@@ -15,7 +15,7 @@ use crate::members::{
 pub(super) const STRANGER: &str = "the operator is a stranger";
 
 /// The servers, as one operator reaches them.
-pub(super) struct Reach {
+pub(super) struct Connections {
     pub(super) world: World,
     pub(super) caller: String,
 }
@@ -41,7 +41,7 @@ fn log_in(cluster: &mut Cluster, id: u8, credential: &Credential) -> Result<(), 
     Err(Undone::Refused("Not authorized".to_owned()))
 }
 
-impl Members for Reach {
+impl Members for Connections {
     async fn ask(&self, ip: IpAddr) -> Result<MemberReport, Silence> {
         self.world.cluster().report(id_of(ip)).ok_or_else(down)
     }
@@ -52,19 +52,23 @@ impl Members for Reach {
         credential: &Credential,
         beginning: Beginning<'_>,
     ) -> Result<(), Undone> {
-        let Beginning { life, restored, .. } = beginning;
+        let Beginning {
+            instance_id,
+            restored,
+            ..
+        } = beginning;
         let (mut cluster, id) = (self.world.cluster(), id_of(ip));
         let holder = cluster.holder();
         let what = format!("tells {id} to begin");
         cluster.witness.disruptive(&self.caller, &holder, &what);
         let report = cluster.report(id).ok_or_else(down)?;
-        if report.life != life {
+        if report.instance_id != instance_id {
             return Err(Undone::Refused("another life".to_owned()));
         }
         log_in(&mut cluster, id, credential)?;
         let began = !cluster.servers.acknowledged.is_empty() || cluster.servers.lead.is_some();
-        cluster.witness.told(id, life, began);
-        cluster.servers.form(id, life, restored);
+        cluster.witness.reported(id, instance_id, began);
+        cluster.servers.form(id, instance_id, restored);
         Ok(())
     }
 

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use super::laws::refusal;
-use super::life::{End, live};
 use super::old::{Migration, OLD};
+use super::process::{End, live};
+use super::scenario::{Reached, lease_runs_out};
 use super::store::target;
-use super::story::{Reached, lease_runs_out};
 use super::{NAME, World, clock};
 use crate::failpoints::{Action, Failpoints, Switch};
 
@@ -116,7 +116,7 @@ async fn a_migration_goes_on_where_an_operator_ended() {
     }
 }
 
-async fn reach(world: &World, stage: &str) {
+async fn run_to(world: &World, stage: &str) {
     want(world, stage);
     live(world, "operator", &Failpoints::new(Vec::new()), RECONCILES).await;
     lease_runs_out(world);
@@ -125,16 +125,16 @@ async fn reach(world: &World, stage: &str) {
 #[tokio::test]
 async fn a_selector_that_somebody_reverts_stays_and_a_slice_leads_to_the_new_servers() {
     let world = world();
-    reach(&world, "Follow").await;
-    reach(&world, "Switch").await;
+    run_to(&world, "Follow").await;
+    run_to(&world, "Switch").await;
     // As `kubectl apply` does it: the old keys come back, and ours stay.
     let revert = |service: &mut Value| service["spec"]["selector"]["app"] = json!(OLD);
     world.cluster().store.change("services", CLIENTS, revert);
     let reverted = client_selector(&world);
-    reach(&world, "Switch").await;
+    run_to(&world, "Switch").await;
     assert_eq!(client_selector(&world), reverted);
     assert_eq!(endpoints(&world, CLIENTS), Some(3));
-    reach(&world, "Follow").await;
+    run_to(&world, "Follow").await;
     assert_eq!(client_selector(&world), json!({"app": OLD}));
     assert_eq!(endpoints(&world, CLIENTS), Some(0));
 }
@@ -146,8 +146,8 @@ async fn a_refused_selector_is_reported_and_a_slice_leads_to_the_new_servers() {
         let is_it = target.verb == "patch" && target.resource == "services";
         is_it.then(|| refusal(403, "Forbidden", "selectors are frozen", &[]))
     });
-    reach(&world, "Follow").await;
-    reach(&world, "Switch").await;
+    run_to(&world, "Follow").await;
+    run_to(&world, "Switch").await;
     assert_eq!(endpoints(&world, CLIENTS), Some(3));
     let status = world.cluster().ensemble()["status"].clone();
     assert_eq!(status["migration"]["state"], "Switched", "{status:#}");

@@ -6,8 +6,8 @@
 //! - `store`: objects as an API server keeps them; `api`: that API server; `answers`: its bad days; `laws`:
 //!   what it refuses;
 //! - `cluster`, `pods`, `volumes`, `issuer`: the controllers and kubelets; `members`: the way to the servers, which are those
-//!   of the planner's walks; `old`: an ensemble that is migrated;
-//! - `life`: one process of the operator; `story`: lives one after the other until all wishes are true;
+//!   of the planner's random tests; `old`: an ensemble that is migrated;
+//! - `instance_id`: one process of the operator; `scenario`: lives one after the other until all wishes are true;
 //! - `killed`, `refused`, `rights`, `stopped`, `loops`, `settings`, `credentials`, `refused_objects`, `tried_pods`,
 //!   `edited`, `neighbours`, `upgrades`, `recreated`, `migrated`: the tests.
 
@@ -19,21 +19,21 @@ mod edited;
 mod issuer;
 mod killed;
 mod laws;
-mod life;
 mod loops;
 mod members;
 mod migrated;
 mod neighbours;
 mod old;
 mod pods;
+mod process;
 mod recreated;
 mod refused;
 mod refused_objects;
 mod rights;
+mod scenario;
 mod settings;
 mod stopped;
 mod store;
-mod story;
 mod tried_pods;
 mod upgrades;
 mod volumes;

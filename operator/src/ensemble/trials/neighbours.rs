@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::life::{context, leadership_in};
-use super::members::Reach;
+use super::members::Connections;
+use super::process::{context, leadership_in};
 use super::refused_objects::{condition, events};
-use super::story::OPERATIONS;
+use super::scenario::OPERATIONS;
 use super::{NAME, NAMESPACE, World};
 use crate::ensemble::{Context, reconcile};
 use crate::failpoints::{FailpointMembers, Failpoints};
@@ -17,7 +17,7 @@ use crate::key;
 /// Rounds of two minutes and a half.
 const ROUNDS: u32 = 50;
 
-pub(super) type Operator = Context<FailpointMembers<Reach>>;
+pub(super) type Operator = Context<FailpointMembers<Connections>>;
 
 /// An operator with a Lease and a key of its own.
 pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator {

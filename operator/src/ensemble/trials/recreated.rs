@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
+use super::scenario::{lease_runs_out, tell};
 use super::store::{target, text};
-use super::story::{lease_runs_out, tell};
 use super::witness::Witness;
 use super::{NAME, World, clock};
 use crate::crd::condition_type::DEGRADED;

@@ -2,7 +2,7 @@
 
 use super::World;
 use super::answers::Answers;
-use super::story::{OPERATIONS, outcome, tell};
+use super::scenario::{OPERATIONS, outcome, tell};
 
 /// Seeds for each operation; `QUORATE_SEED` chooses another one alone.
 const SEEDS: u64 = 4;
@@ -18,7 +18,7 @@ fn seeds() -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn every_operation_outlives_an_api_server_on_its_bad_days() {
+async fn every_operation_outlives_an_api_server_that_returns_errors() {
     for operation in &OPERATIONS {
         let start = operation.prepare().await;
         let world = World::new(start.clone());
@@ -27,9 +27,10 @@ async fn every_operation_outlives_an_api_server_on_its_bad_days() {
         for seed in seeds() {
             let world = World::new(start.clone());
             world.cluster().answers = Some(Answers::new(seed, PERCENT));
-            let told = tell(&world, |_| Vec::new()).await;
-            let told = told.map_err(|why| format!("{}, seed {seed}: {why}", operation.name));
-            assert_eq!(told.err(), None);
+            let reported = tell(&world, |_| Vec::new()).await;
+            let reported =
+                reported.map_err(|why| format!("{}, seed {seed}: {why}", operation.name));
+            assert_eq!(reported.err(), None);
             assert_eq!(outcome(&world), expected, "{}, seed {seed}", operation.name);
         }
     }

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use super::laws::{Law, refusal};
-use super::life::{End, live};
+use super::process::{End, live};
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
 use super::store::text;
-use super::story::{OPERATIONS, lease_runs_out, tell};
 use super::{NAME, World};
 use crate::calls::Target;
 use crate::failpoints::Failpoints;
@@ -70,8 +70,8 @@ pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
 /// What was told of in events.
 pub(super) fn events(world: &World, about: &str) -> usize {
     let cluster = world.cluster();
-    let story = cluster.witness.story.iter();
-    let events = story.filter(|line| line.starts_with("event: "));
+    let scenario = cluster.witness.scenario.iter();
+    let events = scenario.filter(|line| line.starts_with("event: "));
     events.filter(|line| line.contains(about)).count()
 }
 
@@ -156,7 +156,7 @@ async fn a_refused_service_keeps_no_server_from_its_work() {
 }
 
 #[tokio::test]
-async fn refused_certificates_and_absent_webhooks_are_told_of() {
+async fn refused_certificates_and_absent_webhooks_are_reported() {
     let world = World::new(Cluster::new(1, 1));
     wish(&world, |spec| {
         spec["tls"] = json!({"client": {"mode": "Allow"}})

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use super::issuer::sign;
-use super::life::{End, live};
+use super::process::{End, live};
+use super::scenario::{lease_runs_out, tell};
 use super::store::{target, text};
-use super::story::{lease_runs_out, tell};
 use super::{NAME, World, clock};
 use crate::ensemble::certificates::IssuingRules;
 use crate::failpoints::Failpoints;

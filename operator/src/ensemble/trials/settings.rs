@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::World;
-use super::story::{OPERATIONS, tell};
+use super::scenario::{OPERATIONS, tell};
 
 /// Changes the settings of an ensemble at rest; returns the uids of its pods before and after.
 async fn change(take_settings: bool) -> [BTreeSet<String>; 2] {
@@ -14,7 +14,7 @@ async fn change(take_settings: bool) -> [BTreeSet<String>; 2] {
     let mut settings = cluster.wishes.split_off(1);
     let world = World::new(cluster);
     tell(&world, |_| Vec::new()).await.unwrap();
-    super::story::lease_runs_out(&world);
+    super::scenario::lease_runs_out(&world);
     let uids = || -> BTreeSet<String> {
         let cluster = world.cluster();
         cluster.pods.values().map(|pod| pod.uid.clone()).collect()

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use super::World;
-use super::life::{End, live};
-use super::story::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
-use crate::failpoints::{Action, Failpoints, Gate, Site, Switch, When};
+use super::process::{End, live};
+use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
+use crate::failpoints::{Action, Barrier, Failpoints, Site, Switch, When};
 
 /// Reconciles of the second operator while the first one hangs.
 const MEANWHILE: u32 = 3;
@@ -22,19 +22,19 @@ fn is_disruptive(call: &str) -> bool {
 
 /// Hangs at this failpoint, and comes back when another operator works.
 async fn hang(world: &World, site: Site, nth: u32) {
-    let gate = Arc::new(Gate::default());
-    let action = Action::Hang(gate.clone());
+    let barrier = Arc::new(Barrier::default());
+    let action = Action::Hang(barrier.clone());
     let failpoints = Failpoints::new(vec![Switch { site, nth, action }]);
     let first = live(world, "first", &failpoints, MAX);
     tokio::pin!(first);
     tokio::select! {
         end = &mut first => panic!("it does not hang: {end:?}"),
-        () = gate.reached.notified() => {}
+        () = barrier.reached.notified() => {}
     }
     lease_runs_out(world);
     let second = live(world, "second", &Failpoints::default(), MEANWHILE).await;
     assert!(matches!(second, End::Exhausted | End::Rests), "{second:?}");
-    gate.open.notify_one();
+    barrier.open.notify_one();
     let end = first.await;
     assert!(matches!(end, End::Lost | End::Rests), "{end:?}");
     lease_runs_out(world);
@@ -49,9 +49,9 @@ async fn operators_take_turns(operation: &Operation) {
     for (site, often) in reached.into_iter().filter(|(site, _)| may_hang(site)) {
         let world = World::new(start.clone());
         hang(&world, site, often / 2 + 1).await;
-        let told = tell(&world, |_| Vec::new()).await;
-        let told = told.map_err(|why| format!("{} at {site}: {why}", operation.name));
-        assert_eq!(told.err(), None);
+        let reported = tell(&world, |_| Vec::new()).await;
+        let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
+        assert_eq!(reported.err(), None);
         assert_eq!(outcome(&world), expected, "{} at {site}", operation.name);
     }
 }

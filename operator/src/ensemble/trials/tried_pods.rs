@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::World;
 use super::cluster::Cluster;
 use super::laws::{Law, Laws, refusal};
-use super::life::{End, live};
+use super::process::{End, live};
 use super::refused_objects::condition;
-use super::story::{OPERATIONS, lease_runs_out, tell};
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
 use crate::calls::Target;
 use crate::failpoints::Failpoints;
 

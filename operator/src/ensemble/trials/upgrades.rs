@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::neighbours::{operator, uids, work};
 use super::refused_objects::condition;
-use super::story::OPERATIONS;
+use super::scenario::OPERATIONS;
 use super::{NAME, World, clock};
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::validate::ValidatedEnsemble;

@@ -10,7 +10,7 @@ use crate::ensemble::validate::VOTER_ID_MAX;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Witness {
     /// What happened, for whoever has to understand a test that failed.
-    pub(super) story: Vec<String>,
+    pub(super) scenario: Vec<String>,
     pub(super) wrong: Option<String>,
     /// Servers that somebody took away while they took part, and that do not again yet.
     away: BTreeSet<u8>,
@@ -20,16 +20,16 @@ pub(super) struct Witness {
     formed: bool,
     version: u64,
     /// Lives of servers that were told that their ensemble begins.
-    told: BTreeMap<u8, String>,
+    reported: BTreeMap<u8, String>,
 }
 
 impl Witness {
     pub(super) fn tell(&mut self, what: String) {
-        self.story.push(what);
+        self.scenario.push(what);
     }
 
-    pub(super) fn complain(&mut self, what: String) {
-        self.story.push(format!("WRONG: {what}"));
+    pub(super) fn violation(&mut self, what: String) {
+        self.scenario.push(format!("WRONG: {what}"));
         self.wrong.get_or_insert(what);
     }
 
@@ -37,7 +37,7 @@ impl Witness {
     pub(super) fn disruptive(&mut self, caller: &str, holder: &str, what: &str) {
         self.tell(format!("{caller} {what}"));
         if caller != holder {
-            self.complain(format!("{caller} {what}, and the Lease is with {holder:?}"));
+            self.violation(format!("{caller} {what}, and the Lease is with {holder:?}"));
         }
     }
 
@@ -50,10 +50,10 @@ impl Witness {
             .iter()
             .partition::<Vec<u8>, _>(|id| **id <= VOTER_ID_MAX);
         if voters.len() > 1 {
-            self.complain(format!("the voters {voters:?} are away at once"));
+            self.violation(format!("the voters {voters:?} are away at once"));
         }
         if others.len() > (self.observers / 4).max(1) {
-            self.complain(format!("the observers {others:?} are away at once"));
+            self.violation(format!("the observers {others:?} are away at once"));
         }
     }
 
@@ -66,14 +66,14 @@ impl Witness {
     }
 
     /// A server is told that its ensemble begins.
-    pub(super) fn told(&mut self, id: u8, life: &str, began: bool) {
+    pub(super) fn reported(&mut self, id: u8, instance_id: &str, began: bool) {
         if began {
-            self.complain(format!(
+            self.violation(format!(
                 "server {id} is told to begin, and the ensemble has begun"
             ));
         }
-        if self.told.insert(id, life.to_owned()).as_deref() == Some(life) {
-            self.complain(format!("server {id} is told to begin twice"));
+        if self.reported.insert(id, instance_id.to_owned()).as_deref() == Some(instance_id) {
+            self.violation(format!("server {id} is told to begin twice"));
         }
     }
 
@@ -86,7 +86,7 @@ impl Witness {
         let version = version.and_then(|text| u64::from_str_radix(text, 16).ok());
         let version = version.unwrap_or(0);
         if (self.formed && !formed) || version < self.version {
-            self.complain(format!("the record goes back to {status}"));
+            self.violation(format!("the record goes back to {status}"));
         }
         self.formed = formed;
         self.version = version;

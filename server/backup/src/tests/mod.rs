@@ -1,9 +1,9 @@
-//! Stories over the whole crate: a server that writes its files, a store, and bad days.
+//! Scenarios over the whole crate: a server that writes its files, a store, and bad days.
 
-mod bad_days;
 mod failing;
 mod fake;
 mod restoring;
+mod store_errors;
 
 use std::sync::Arc;
 

@@ -23,7 +23,7 @@ use super::{Database, node_digest};
 pub enum Change {
     /// The node appeared.
     Created {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Length of its data.
         data_len: u64,
@@ -34,7 +34,7 @@ pub enum Change {
     },
     /// The node went.
     Deleted {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Its ACL.
         acl: AclList,
@@ -43,7 +43,7 @@ pub enum Change {
     },
     /// Its data was set, be it to the same bytes.
     DataSet {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Length of the new data.
         data_len: u64,
@@ -220,7 +220,7 @@ impl Database {
         if let Some(session) = owner_session(owner) {
             self.owners.own(session, path);
         } else if owner != 0 {
-            self.swept.insert(path.as_bytes(), &[], None);
+            self.containers_and_ttls.insert(path.as_bytes(), &[], None);
         }
     }
 
@@ -313,7 +313,7 @@ impl Database {
         if let Some(session) = owner_session(head.stat.ephemeral_owner) {
             self.owners.disown(session, path);
         } else if head.stat.ephemeral_owner != 0 {
-            self.swept.remove(path.as_bytes());
+            self.containers_and_ttls.remove(path.as_bytes());
         }
         self.count_deleted(path, data_len);
         changes.push(Change::Deleted {

@@ -28,7 +28,7 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
-pub use recovery::{COMMITTED_LOG_LEN, Entry, Recent, Recovery, RecoveryBuilder, Trust};
+pub use recovery::{COMMITTED_LOG_LEN, Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
 
 pub(crate) use digest::node_digest;
 pub(crate) use node::{Node, container_owner, owner_session, ttl_of, ttl_owner};
@@ -59,7 +59,7 @@ pub struct Database {
     acls: AclTable,
     owners: Owners,
     /// Containers and nodes with a time to live.
-    swept: PagedMap,
+    containers_and_ttls: PagedMap,
     quotas: QuotaPaths,
     digest: u64,
     approximate_data_bytes: u64,
@@ -94,7 +94,7 @@ impl Database {
             tree: Tree::default(),
             acls: AclTable::default(),
             owners: Owners::default(),
-            swept: PagedMap::default(),
+            containers_and_ttls: PagedMap::default(),
             quotas: QuotaPaths::default(),
             digest: 0,
             approximate_data_bytes: 0,
@@ -167,8 +167,10 @@ impl Database {
     }
 
     /// Paths of containers and of nodes with a time to live, in byte order.
-    pub(crate) fn swept(&self) -> impl Iterator<Item = String> {
-        self.swept.iter().map(|entry| entry.text_from(0))
+    pub(crate) fn containers_and_ttls(&self) -> impl Iterator<Item = String> {
+        self.containers_and_ttls
+            .iter()
+            .map(|entry| entry.text_from(0))
     }
 
     /// Number of nodes as Apache counts them: the root under both of its names.

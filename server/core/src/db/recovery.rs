@@ -77,7 +77,7 @@ pub(crate) fn keep_recent(
 
 /// What the history that was found is worth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Trust {
+pub enum HistoryState {
     /// Everything that this server ever acknowledged is in it.
     #[default]
     Whole,
@@ -91,7 +91,7 @@ pub enum Trust {
 #[derive(Debug)]
 pub struct Recovery {
     /// Whether the member may vote with it.
-    pub trust: Trust,
+    pub history_state: HistoryState,
     /// Snapshot and all of the log, the uncommitted tail included.
     pub database: Database,
     /// The newest transactions, oldest first, for DIFF.
@@ -110,7 +110,7 @@ impl Recovery {
     }
 }
 
-impl Trust {
+impl HistoryState {
     /// For pages and the log: `whole`, `lost` or `damaged`.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -180,7 +180,7 @@ impl RecoveryBuilder {
     #[must_use]
     pub fn finish(self, accepted_epoch: Epoch, current_epoch: Epoch) -> Recovery {
         Recovery {
-            trust: Trust::Whole,
+            history_state: HistoryState::Whole,
             database: self.database,
             recent: self.recent,
             accepted_epoch,

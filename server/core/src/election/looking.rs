@@ -41,17 +41,17 @@ const NEXT_ROUND_MAX_MS: u64 = 16_000;
 
 /// Whether servers may be elected in this round that get their vote only by a config that is proposed.
 ///
-/// Such a newcomer may have more than all others, and be needed for a quorum of that config: then nobody
+/// Such a joining voter may have more than all others, and be needed for a quorum of that config: then nobody
 /// else can lead. But those who have not heard of that config cannot elect it, and then somebody else has
-/// to lead, whom the newcomers support. Nobody knows which of the two is the case, so the rounds take
-/// turns. (Apache's newcomers name themselves in none, and such an ensemble stands still.)
-fn newcomers_lead(round: Round) -> bool {
+/// to lead, whom the joining voters support. Nobody knows which of the two is the case, so the rounds take
+/// turns. (Apache's joining voters name themselves in none, and such an ensemble stands still.)
+fn joining_may_lead(round: Round) -> bool {
     round.0 % 2 == 0
 }
 
 /// The vote of this server for itself in a round.
 fn own_in(round: Round, own: Vote, me: Sid, ensemble: &Ensemble) -> Vote {
-    if ensemble.votes_now(me) || newcomers_lead(round) {
+    if ensemble.votes_now(me) || joining_may_lead(round) {
         own
     } else {
         Vote::NOBODY
@@ -82,7 +82,7 @@ pub(crate) struct Looking {
     resend_ms: u64,
     /// When the agreed vote stands, if nothing better comes.
     finalize_at: Option<Mono>,
-    /// When the next round begins although nobody is elected; only while newcomers may lead.
+    /// When the next round begins although nobody is elected; only while joining voters may lead.
     next_round_at: Mono,
     next_round_ms: u64,
     pub(crate) since: Mono,
@@ -289,7 +289,7 @@ impl Looking {
         if self.next_round_at <= now {
             self.next_round_ms = (self.next_round_ms * 2).min(NEXT_ROUND_MAX_MS);
             self.next_round_at = now.plus(self.next_round_ms);
-            if ensemble.has_newcomers() {
+            if ensemble.has_joining_voters() {
                 let round = Round(self.round.0 + 1);
                 let own = self.own_in(round, ensemble);
                 self.enter_round(round, own, ensemble, now, out);
@@ -316,8 +316,8 @@ impl Looking {
         self.said.insert(from, vote_status(vote, n.state, n.round));
         let is_looking = n.state == ServerState::Looking;
         let electable = |sid: Sid| {
-            let newcomers = !is_looking || newcomers_lead(n.round);
-            ensemble.votes_now(sid) || (newcomers && ensemble.is_voter(sid))
+            let joining = !is_looking || joining_may_lead(n.round);
+            ensemble.votes_now(sid) || (joining && ensemble.is_voter(sid))
         };
         let leader = vote
             .leader

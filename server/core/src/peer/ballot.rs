@@ -14,16 +14,16 @@ use crate::time::Mono;
 pub(crate) enum Next {
     /// This server, without an election.
     Designated {
-        /// Who.
+        /// Id of the leader.
         leader: Sid,
-        /// Why.
+        /// What caused the election.
         cause: ElectionCause,
     },
     /// The next election is to elect this one.
-    Steered {
-        /// Who.
+    VoteFor {
+        /// Id of the receiver.
         to: Sid,
-        /// Why.
+        /// What caused the election.
         cause: ElectionCause,
     },
 }

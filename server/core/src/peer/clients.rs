@@ -11,7 +11,7 @@ use zk_wire::{SessionId, Xid};
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
-use crate::request::order::{Newcomer, Returning, Submission};
+use crate::request::order::{NewClient, Returning, Submission};
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -21,7 +21,7 @@ impl Peer {
     pub(super) fn client_connect(
         &mut self,
         conn: ConnId,
-        who: Newcomer,
+        who: NewClient,
         request: &ConnectRequest,
         now: Now,
         out: &mut Outputs,
@@ -52,7 +52,7 @@ impl Peer {
     fn new_session(
         &mut self,
         conn: ConnId,
-        who: Newcomer,
+        who: NewClient,
         read_only: Option<bool>,
         timeout_ms: i32,
         now: Now,
@@ -111,7 +111,7 @@ impl Peer {
     fn old_session(
         &mut self,
         conn: ConnId,
-        who: Newcomer,
+        who: NewClient,
         request: &ConnectRequest,
         session: SessionId,
         timeout_ms: i32,
@@ -191,7 +191,7 @@ impl Peer {
             return Ok(());
         };
         if self.local.clients.is_suspended(conn) {
-            if self.local.turning.is_some() {
+            if self.local.role_change.is_some() {
                 // There is a leader still, who counts the session's time.
                 self.touch(session, timeout_ms, now);
             }

@@ -8,14 +8,14 @@ use zk_wire::{Epoch, Zxid};
 
 use super::Peer;
 use super::role::Role;
-use crate::db::Trust;
+use crate::db::HistoryState;
 use crate::io::{DiskOp, DiskSeq, Output, Outputs};
 use crate::status::PeerEvent;
 
 impl Peer {
     /// Asks for the word to be written down; answered at once where nothing is to be written.
     pub(super) fn form(&mut self, out: &mut Outputs) {
-        if self.local.worth.trust == Trust::Whole {
+        if self.local.worth.history_state == HistoryState::Whole {
             out.push(Output::Event(PeerEvent::Formed));
             return;
         }
@@ -32,16 +32,16 @@ impl Peer {
     /// Why a restored state cannot become the data of this server; `None`: it can, for there is none.
     #[must_use]
     pub fn why_not_restored(&self) -> Option<String> {
-        match self.local.worth.trust {
-            Trust::Whole => Some("it has data, or a vote, already".into()),
-            Trust::Lost | Trust::Damaged => self.cannot_form(),
+        match self.local.worth.history_state {
+            HistoryState::Whole => Some("it has data, or a vote, already".into()),
+            HistoryState::Lost | HistoryState::Damaged => self.cannot_form(),
         }
     }
 
     /// Why nobody can vouch for this server; what a leader brings is always better.
     fn cannot_form(&self) -> Option<String> {
         let local = &self.local;
-        if local.worth.trust == Trust::Damaged {
+        if local.worth.history_state == HistoryState::Damaged {
             let why = "its data is damaged, and a leader has to send it again";
             return Some(why.into());
         }
@@ -78,17 +78,17 @@ impl Peer {
             return;
         }
         self.local.forming = None;
-        let refusal = match self.local.worth.trust {
+        let refusal = match self.local.worth.history_state {
             // A leader was faster.
-            Trust::Whole => None,
-            Trust::Lost | Trust::Damaged => self.cannot_form(),
+            HistoryState::Whole => None,
+            HistoryState::Lost | HistoryState::Damaged => self.cannot_form(),
         };
         if let Some(why) = refusal {
             out.push(Output::Event(PeerEvent::FormRefused { why }));
             return;
         }
         out.push(Output::Event(PeerEvent::Formed));
-        self.local.worth.trust = Trust::Whole;
+        self.local.worth.history_state = HistoryState::Whole;
         if matches!(self.role, Role::Looking(_)) {
             self.role = Role::Draining;
         }

@@ -23,7 +23,7 @@ enum Cause {
     Unclear,
     /// This server led, and knows what became of all sessions until then.
     Led,
-    /// The leader gave up the lead.
+    /// The leader gave up the leadership.
     GaveUp,
     /// The connection to the leader ended.
     LinkEnded(Mono),
@@ -31,7 +31,7 @@ enum Cause {
 
 /// The end of the last epoch in which this server served, as far as it is known.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Parting {
+pub(crate) struct EpochEnd {
     epoch: Option<Epoch>,
     /// Who led in it.
     leader: Option<Sid>,
@@ -51,10 +51,10 @@ pub(crate) struct Resuming {
     /// Whether a leader was just established: suspended clients go on.
     pub(crate) due: bool,
     /// How the last epoch in which this server served came to its end.
-    pub(crate) parting: Parting,
+    pub(crate) epoch_end: EpochEnd,
 }
 
-impl Parting {
+impl EpochEnd {
     fn in_epoch(epoch: Epoch, leader: Option<Sid>) -> Self {
         Self {
             epoch: Some(epoch),
@@ -68,7 +68,7 @@ impl Parting {
         self.cause = Cause::Led;
     }
 
-    /// The leader said that it gives up the lead.
+    /// The leader said that it gives up the leadership.
     pub(crate) fn given_up(&mut self) {
         self.cause = Cause::GaveUp;
     }
@@ -171,14 +171,14 @@ impl Peer {
         let sure = self
             .local
             .resuming
-            .parting
+            .epoch_end
             .what_is_sure(epoch, self.local.cfg.bugs);
         let leader = match &self.role {
             Role::Leading(_) => Some(self.local.cfg.sid),
             Role::Learner(learner) => Some(learner.leader),
             Role::Draining | Role::Looking(_) => None,
         };
-        self.local.resuming.parting = Parting::in_epoch(epoch, leader);
+        self.local.resuming.epoch_end = EpochEnd::in_epoch(epoch, leader);
         let local = &mut self.local;
         let (unsettled, released) = local.clients.resume(&local.db, sure, now.mono, out);
         for each in &released {

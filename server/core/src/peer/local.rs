@@ -13,13 +13,13 @@ use super::ballot::Ballot;
 use super::configs::config_in;
 use super::disk::{After, Disk};
 use super::held::Resuming;
+use super::role_change::RoleChange;
 use super::snapshots::SnapshotSchedule;
 use super::tail::Tail;
-use super::turning::Turning;
 use super::worth::Worth;
 use crate::audit::Audited;
 use crate::config::PeerConfig;
-use crate::db::{CONFIG_PATH, Change, Database, Entry, Recent, Recovery, Trust, TxnOutcome};
+use crate::db::{CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, TxnOutcome};
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
@@ -67,7 +67,7 @@ pub(crate) struct Local {
     /// When this process began.
     pub(crate) started: Mono,
     /// The role that the members gave this server under the same leader, until it has it.
-    pub(crate) turning: Option<Turning>,
+    pub(crate) role_change: Option<RoleChange>,
     /// Counts roles, so that nothing of a past role is carried out for the present one.
     pub(crate) role_no: u64,
     next_link: u64,
@@ -124,7 +124,7 @@ impl Local {
                 current: recovery.current_epoch,
                 promised_elsewhere: Epoch::default(),
             },
-            worth: Worth::new(recovery.trust),
+            worth: Worth::new(recovery.history_state),
             ballot: Ballot::default(),
             clients: Clients::new(&cfg),
             resuming: Resuming::default(),
@@ -136,7 +136,7 @@ impl Local {
             forming: None,
             awake: Awake::new(cfg.heartbeat_timeout_ms, now.mono),
             started: now.mono,
-            turning: None,
+            role_change: None,
             role_no: 0,
             next_link: 1,
             serving: false,
@@ -377,7 +377,7 @@ impl Local {
 
     /// Whether its voice counts in elections and for a new epoch.
     pub(crate) fn has_vote(&self) -> bool {
-        self.worth.trust == Trust::Whole || self.cfg.bugs.lost_history_votes()
+        self.worth.history_state == HistoryState::Whole || self.cfg.bugs.lost_history_votes()
     }
 
     /// The vote of this server for itself; nobody when it may not vote, now or by a config that is
@@ -395,7 +395,7 @@ impl Local {
 
     /// The first vote of an election that is to elect `to`: for a history longer than any of this
     /// epoch, so that whoever looks takes it over.
-    pub(crate) fn steered_vote(&self, to: Sid) -> Vote {
+    pub(crate) fn transfer_vote(&self, to: Sid) -> Vote {
         Vote {
             leader: Some(to),
             zxid: Some(Zxid::new(self.epochs.current, u32::MAX)),

@@ -18,9 +18,9 @@ pub(crate) mod local;
 mod outvoted;
 mod read_only;
 mod role;
+pub(crate) mod role_change;
 mod snapshots;
 mod tail;
-pub(crate) mod turning;
 mod worth;
 
 use std::collections::VecDeque;
@@ -30,10 +30,10 @@ use zk_wire::membership::{Membership, Role as MemberRole};
 use zk_wire::{Round, SessionId, Sid, Zxid};
 
 use crate::config::PeerConfig;
-use crate::db::{Entry, Recovery, Trust};
+use crate::db::{Entry, HistoryState, Recovery};
 use crate::election::{Looking, Outcome, Vote};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
-use crate::request::order::Newcomer;
+use crate::request::order::NewClient;
 use crate::status::{ElectionCause, ElectionStatus, PeerEvent, Phase, Status};
 use crate::time::{Mono, Now};
 use crate::zab::leader::{Leading, RoleOver};
@@ -42,7 +42,7 @@ use crate::zab::learner::Learner;
 use ballot::Next;
 use local::Local;
 use role::Role;
-use turning::Turning;
+use role_change::RoleChange;
 
 /// A member of an ensemble, or a server alone.
 ///
@@ -92,7 +92,7 @@ impl Peer {
             role,
             self.local.local_sessions.next_deadline(),
             self.local.clients.hold_deadline(),
-            self.local.turning.map(Turning::until),
+            self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
         ]
         .into_iter()
@@ -144,7 +144,9 @@ impl Peer {
             Input::LearnerConnected { link } => {
                 match &mut self.role {
                     Role::Leading(leading) => leading.connected(link, &self.local, now),
-                    Role::Learner(learner) => learner.ward_connected(link, &self.local, now, out),
+                    Role::Learner(learner) => {
+                        learner.observer_connected(link, &self.local, now, out)
+                    }
                     Role::Draining | Role::Looking(_) => out.push(Output::CloseLink {
                         link,
                         why: "this server is not the leader".into(),
@@ -158,7 +160,7 @@ impl Peer {
                         return leading.packet(link, packet, &mut self.local, now, out);
                     }
                     Role::Learner(learner) => {
-                        learner.ward_packet(link, packet, &mut self.local, now, out);
+                        learner.observer_packet(link, packet, &mut self.local, now, out);
                     }
                     Role::Draining | Role::Looking(_) => {}
                 }
@@ -198,7 +200,7 @@ impl Peer {
                 nonce,
                 request,
             } => {
-                let who = Newcomer {
+                let who = NewClient {
                     ip,
                     identities,
                     nonce,
@@ -206,11 +208,11 @@ impl Peer {
                 self.client_connect(conn, who, &request, now, out)
             }
             Input::ClientFrame { conn, frame } => self.client_frame(conn, frame, now, out),
-            Input::HandOver {
+            Input::Transfer {
                 to,
                 patience_ms,
                 cause,
-            } => self.hand_over(to, patience_ms, cause, now, out),
+            } => self.transfer(to, patience_ms, cause, now, out),
             Input::Form => {
                 self.form(out);
                 Ok(())
@@ -282,13 +284,13 @@ impl Peer {
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() {
             return;
         }
-        let steered = match self.local.ballot.next.take() {
+        let successor = match self.local.ballot.next.take() {
             Some(Next::Designated { leader, cause }) => {
                 self.local.ballot.cause = cause;
                 self.follow_designated(leader, now, out);
                 return;
             }
-            Some(Next::Steered { to, cause }) => {
+            Some(Next::VoteFor { to, cause }) => {
                 self.local.ballot.cause = cause;
                 Some(to)
             }
@@ -307,7 +309,7 @@ impl Peer {
             return;
         }
         let local = &mut self.local;
-        let vote = steered.map_or_else(|| local.own_vote(), |to| local.steered_vote(to));
+        let vote = successor.map_or_else(|| local.own_vote(), |to| local.transfer_vote(to));
         let mut looking = Looking::new(
             local.cfg.sid,
             vote,
@@ -408,7 +410,7 @@ impl Peer {
         }));
         self.local.stop_read_only(out);
         let local = &mut self.local;
-        local.resuming.parting.elected(now.mono);
+        local.resuming.epoch_end.elected(now.mono);
         local.role_no += 1;
         local.ballot.vote = outcome.vote;
         local.ballot.round = outcome.round;
@@ -425,8 +427,8 @@ impl Peer {
         }
     }
 
-    /// Begins to pass on the lead.
-    fn hand_over(
+    /// Begins to transfer the leadership.
+    fn transfer(
         &mut self,
         to: Option<Sid>,
         patience_ms: u64,
@@ -436,14 +438,14 @@ impl Peer {
     ) -> Result<(), RoleOver> {
         let outcome = match &mut self.role {
             Role::Leading(leading) => {
-                leading.hand_over(to, cause, patience_ms, &mut self.local, now, out)
+                leading.transfer(to, cause, patience_ms, &mut self.local, now, out)
             }
             Role::Draining | Role::Looking(_) | Role::Learner(_) => {
                 Err("this server is not the leader".to_owned())
             }
         };
         outcome.unwrap_or_else(|why| {
-            out.push(Output::Event(PeerEvent::HandOverRefused { why }));
+            out.push(Output::Event(PeerEvent::TransferRefused { why }));
             Ok(())
         })
     }
@@ -467,19 +469,19 @@ impl Peer {
     /// Ends the role: clients wait until there is a leader again.
     fn end_role(&mut self, why: &str, link_is_open: bool, now: Now, out: &mut Outputs) {
         let state = self.state();
-        self.local.turning = None;
+        self.local.role_change = None;
         if self.local.serving && state == ServerState::Leading {
-            self.local.resuming.parting.led();
+            self.local.resuming.epoch_end.led();
         } else if let Some(epoch) = self.role.leading().and_then(Leading::begun) {
-            self.local.resuming.parting.led_in_vain(epoch);
+            self.local.resuming.epoch_end.led_in_vain(epoch);
         }
         if let Some(Next::Designated { leader, .. }) = self.local.ballot.next {
             if leader == self.local.cfg.sid && state != ServerState::Leading {
                 // The old leader may have changed its mind before it heard.
                 let tick_ms = self.local.cfg.tick_ms;
-                self.local.resuming.parting.link_ended(now.mono, tick_ms);
+                self.local.resuming.epoch_end.link_ended(now.mono, tick_ms);
             } else {
-                self.local.resuming.parting.given_up();
+                self.local.resuming.epoch_end.given_up();
             }
         } else if self.local.ballot.next.is_none() {
             self.local.ballot.cause = match state {
@@ -531,12 +533,12 @@ impl Peer {
                 // The master that an observer followed may be gone, and the leader well.
                 if self.local.serving && learner.follows_leader(&self.local) {
                     let tick_ms = self.local.cfg.tick_ms;
-                    self.local.resuming.parting.link_ended(now.mono, tick_ms);
+                    self.local.resuming.epoch_end.link_ended(now.mono, tick_ms);
                     self.local.ballot.lost_leader = Some(learner.leader);
                 }
                 self.end_role("lost the connection to the leader", false, now, out);
             }
-            Role::Learner(learner) => learner.ward_closed(link),
+            Role::Learner(learner) => learner.observer_closed(link),
             Role::Draining | Role::Looking(_) => {}
         }
         Ok(())
@@ -552,7 +554,10 @@ impl Peer {
         let is_looking = n.state == ServerState::Looking;
         let unled = matches!(self.role, Role::Draining | Role::Looking(_));
         if n.state == ServerState::Leading && unled {
-            self.local.resuming.parting.hears_leader(from, n.vote.epoch);
+            self.local
+                .resuming
+                .epoch_end
+                .hears_leader(from, n.vote.epoch);
         }
         let local = &self.local;
         let answer = |vote: Vote, round, out: &mut Outputs| {
@@ -630,8 +635,9 @@ impl Peer {
             phase,
             serving: local.serving,
             read_only: local.clients.is_read_only(),
-            has_vote: local.worth.trust == Trust::Whole && local.ensemble.is_voter(local.cfg.sid),
-            history: local.worth.trust,
+            has_vote: local.worth.history_state == HistoryState::Whole
+                && local.ensemble.is_voter(local.cfg.sid),
+            history: local.worth.history_state,
             joining: local.cfg.membership.is_some() && !local.ensemble.is_member(local.cfg.sid),
             leader,
             epoch: local.epochs.current,
@@ -654,7 +660,7 @@ impl Peer {
             txns_in_memory: local.history.len(),
             learners: match &self.role {
                 Role::Leading(leading) => leading.learners(local),
-                Role::Learner(learner) => learner.wards(),
+                Role::Learner(learner) => learner.observers(),
                 Role::Draining | Role::Looking(_) => Vec::new(),
             },
             digest_mismatches: local.worth.mismatches,

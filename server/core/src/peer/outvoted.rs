@@ -4,7 +4,7 @@
 use zk_wire::Zxid;
 
 use super::local::Local;
-use crate::db::Trust;
+use crate::db::HistoryState;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 
@@ -28,7 +28,7 @@ impl Local {
         }
         let sid = self.cfg.sid;
         out.push(Output::Event(PeerEvent::Outvoted { sid }));
-        self.worth.trust = Trust::Damaged;
+        self.worth.history_state = HistoryState::Damaged;
         self.worth.wants_snapshot = true;
         self.disk(DiskOp::Distrust, None, out);
     }
@@ -38,7 +38,7 @@ impl Local {
         if !std::mem::take(&mut self.worth.outvoted) {
             return;
         }
-        self.worth.trust = Trust::Damaged;
+        self.worth.history_state = HistoryState::Damaged;
         self.worth.wants_snapshot = true;
         // What they have read may never have been.
         self.clients.state_replaced(true, out);

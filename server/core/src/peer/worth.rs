@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use zk_wire::Zxid;
 
-use crate::db::{Entry, Trust};
+use crate::db::{Entry, HistoryState};
 use crate::report::{DIGEST_INTERVAL, DIGESTS_MAX};
 use crate::status::PeerEvent;
 
@@ -12,8 +12,8 @@ use crate::status::PeerEvent;
 #[derive(Debug)]
 pub(crate) struct Worth {
     /// Whether this server has all that it ever acknowledged; if not, it has no vote until a leader
-    /// has brought it level.
-    pub(crate) trust: Trust,
+    /// has synchronized it.
+    pub(crate) history_state: HistoryState,
     /// What is on disk is not a history that a leader could continue: ask for its whole state.
     pub(crate) wants_snapshot: bool,
     /// Until here the state that a leader sent while it went on (Apache's do) has what came later in
@@ -31,10 +31,10 @@ pub(crate) struct Worth {
 
 impl Worth {
     /// Of what was found on disk.
-    pub(super) fn new(trust: Trust) -> Self {
+    pub(super) fn new(history_state: HistoryState) -> Self {
         Self {
-            trust,
-            wants_snapshot: trust == Trust::Damaged,
+            history_state,
+            wants_snapshot: history_state == HistoryState::Damaged,
             fuzzy_until: None,
             mismatches: 0,
             differs: false,

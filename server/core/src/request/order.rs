@@ -41,7 +41,7 @@ use crate::watch::WatchTable;
 
 /// What is known of a client that connects.
 #[derive(Debug)]
-pub(crate) struct Newcomer {
+pub(crate) struct NewClient {
     /// Remote address.
     pub(crate) ip: String,
     /// What its transport proved beside the address.
@@ -50,7 +50,7 @@ pub(crate) struct Newcomer {
     pub(crate) nonce: [u8; NONCE_LEN],
 }
 
-impl Newcomer {
+impl NewClient {
     /// Whether it comes from within the server, on behalf of an operator.
     pub(crate) fn is_super(&self) -> bool {
         let mut schemes = self.identities.iter().map(|id| id.scheme.as_deref());
@@ -188,7 +188,7 @@ impl Clients {
     pub(crate) fn connect(
         &mut self,
         id: ConnId,
-        who: Newcomer,
+        who: NewClient,
         session: SessionId,
         timeout_ms: i32,
         read_only: Option<bool>,
@@ -197,7 +197,7 @@ impl Clients {
         if let Some(old) = self.by_session.insert(session, id) {
             self.close(old, "the client reconnected with the same session", out);
         }
-        let Newcomer {
+        let NewClient {
             ip,
             identities,
             nonce,
@@ -213,7 +213,7 @@ impl Clients {
             presence: Presence::default(),
             suspended: None,
             moved: false,
-            deaf: false,
+            closing: false,
             held: Backlog::default(),
             queue: VecDeque::new(),
         };

@@ -41,17 +41,17 @@ impl FutureNode {
 }
 
 #[derive(Debug, Clone)]
-struct Slot {
+struct Change {
     /// `None`: deleted.
     node: Option<FutureNode>,
-    /// The last proposal that touched it; the slot is obsolete once that is applied.
+    /// The last proposal that touched it; the change is obsolete once that is applied.
     zxid: Zxid,
 }
 
 /// The layer.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
-    slots: BTreeMap<String, Slot>,
+    changes: BTreeMap<String, Change>,
     touched: VecDeque<(Zxid, String)>,
     digest: u64,
     journal: Option<Journal>,
@@ -64,7 +64,7 @@ pub(crate) struct Outstanding {
 /// How to undo what was noted since a multi began.
 #[derive(Debug)]
 struct Journal {
-    before: Vec<(String, Option<Slot>)>,
+    before: Vec<(String, Option<Change>)>,
     touched: usize,
     digest: u64,
 }
@@ -73,7 +73,7 @@ impl Outstanding {
     /// Nothing outstanding over a tree of this digest.
     pub(crate) fn new(digest: u64) -> Self {
         Self {
-            slots: BTreeMap::new(),
+            changes: BTreeMap::new(),
             touched: VecDeque::new(),
             digest,
             journal: None,
@@ -115,8 +115,8 @@ impl Outstanding {
     /// The node as it will be; `None` when it will not be there.
     pub(crate) fn node(&self, db: &Database, path: &str) -> Option<FutureNode> {
         let key = if path == "/" { "" } else { path };
-        if let Some(slot) = self.slots.get(key) {
-            return slot.node.clone();
+        if let Some(change) = self.changes.get(key) {
+            return change.node.clone();
         }
         db.node(key).map(|node| FutureNode {
             data: node.to_bytes(),
@@ -147,7 +147,7 @@ impl Outstanding {
     }
 
     fn put(&mut self, key: &str, zxid: Zxid, node: Option<FutureNode>) {
-        let before = self.slots.insert(key.to_owned(), Slot { node, zxid });
+        let before = self.changes.insert(key.to_owned(), Change { node, zxid });
         if let Some(journal) = &mut self.journal {
             journal.before.push((key.to_owned(), before));
         }
@@ -162,8 +162,12 @@ impl Outstanding {
             let Some((zxid, path)) = self.touched.pop_front() else {
                 return;
             };
-            if self.slots.get(&path).is_some_and(|slot| slot.zxid == zxid) {
-                self.slots.remove(&path);
+            if self
+                .changes
+                .get(&path)
+                .is_some_and(|change| change.zxid == zxid)
+            {
+                self.changes.remove(&path);
             }
         }
     }
@@ -189,10 +193,10 @@ impl Outstanding {
         };
         self.touched.truncate(journal.touched);
         self.digest = journal.digest;
-        for (path, slot) in journal.before.into_iter().rev() {
-            match slot {
-                Some(slot) => self.slots.insert(path, slot),
-                None => self.slots.remove(&path),
+        for (path, change) in journal.before.into_iter().rev() {
+            match change {
+                Some(change) => self.changes.insert(path, change),
+                None => self.changes.remove(&path),
             };
         }
     }
@@ -201,10 +205,10 @@ impl Outstanding {
     pub(crate) fn ephemerals_of(&self, db: &Database, session: SessionId) -> Vec<String> {
         let mut paths: Vec<String> = db
             .ephemerals_of(session)
-            .filter(|path| !self.slots.contains_key(path))
+            .filter(|path| !self.changes.contains_key(path))
             .collect();
-        for (path, slot) in &self.slots {
-            let owner = slot.node.as_ref().map(|node| node.stat.ephemeral_owner);
+        for (path, change) in &self.changes {
+            let owner = change.node.as_ref().map(|node| node.stat.ephemeral_owner);
             if owner == Some(session.0) {
                 paths.push(path.clone());
             }

@@ -21,7 +21,7 @@ use super::quota;
 use crate::config::PeerConfig;
 use crate::db::{BUILT_IN, Database, is_valid, parent_of};
 use crate::ensemble::Ensemble;
-use crate::session::Standing;
+use crate::session::SessionCheck;
 
 /// Who asks, and when.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,7 @@ pub(crate) struct Asker<'a> {
     /// Identities of its connection.
     pub(crate) auth: &'a [Id],
     /// What its session may write.
-    pub(crate) standing: Standing,
+    pub(crate) session_check: SessionCheck,
     /// The transaction's id.
     pub(crate) zxid: Zxid,
     /// The transaction's time, ms.
@@ -57,8 +57,8 @@ pub(crate) enum Write {
     /// A session ends, by its client or by expiry.
     CloseSession,
     /// A container or a node with a time to live goes.
-    Sweep {
-        /// Which.
+    DeleteContainer {
+        /// Path of the node.
         path: String,
     },
     /// A request that cannot be carried out, whatever the tree.
@@ -92,7 +92,7 @@ pub(crate) fn prepare(
         }
         Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
         Write::Client(Request::Restore(body)) => prep.restore(body),
-        Write::Sweep { path } => prep.sweep(path),
+        Write::DeleteContainer { path } => prep.cleanup(path),
         // Reads take no transaction; a learner that forwards one is told so.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
@@ -134,7 +134,7 @@ impl Prep<'_> {
     }
 
     fn delete(&mut self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
-        self.asker.standing.write?;
+        self.asker.session_check.write?;
         let (parent_path, _) = split(path)?;
         if BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
@@ -172,7 +172,7 @@ impl Prep<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> Result<TxnBody, ErrorCode> {
-        self.asker.standing.write?;
+        self.asker.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
@@ -214,7 +214,7 @@ impl Prep<'_> {
         acl: Option<&[Acl]>,
         version: i32,
     ) -> Result<TxnBody, ErrorCode> {
-        self.asker.standing.write?;
+        self.asker.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
@@ -242,7 +242,7 @@ impl Prep<'_> {
     }
 
     /// deleteContainer, which asks neither for a session nor for a permission.
-    fn sweep(&mut self, path: &str) -> Result<TxnBody, ErrorCode> {
+    fn cleanup(&mut self, path: &str) -> Result<TxnBody, ErrorCode> {
         let (parent_path, _) = split(path)?;
         if BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
@@ -263,7 +263,7 @@ impl Prep<'_> {
     }
 
     fn check(&self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
-        self.asker.standing.write?;
+        self.asker.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }

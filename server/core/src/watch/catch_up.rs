@@ -1,5 +1,5 @@
-//! What a client missed while it had no connection: setWatches and setWatches2 (client.md section
-//! 12.5, `DataTree.setWatches`).
+//! What a client missed while it had no connection: setWatches and setWatches2
+//! (`DataTree.setWatches`).
 
 use zk_wire::client::{CarriedWatches, EventKind, WatcherEvent};
 

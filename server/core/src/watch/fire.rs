@@ -1,4 +1,4 @@
-//! Changes become events: the table of client.md section 12.2 (`DataTree` and its watch managers).
+//! Changes become events: as in `DataTree` and its watch managers.
 
 use zk_wire::client::{EventKind, WatcherEvent};
 
@@ -9,7 +9,7 @@ use crate::io::ConnId;
 
 /// An event, and who watches for it.
 #[derive(Debug)]
-pub(crate) struct Told {
+pub(crate) struct Notification {
     pub(crate) event: WatcherEvent,
     /// Who may not read this is not told, though its watch is used up (section 12.3).
     pub(crate) acl: AclList,
@@ -18,11 +18,11 @@ pub(crate) struct Told {
 }
 
 /// Events of one change, in the order in which they must leave.
-pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Told> {
+pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification> {
     let mut out = Vec::new();
     let mut tell = |conns: Vec<ConnId>, kind: EventKind, path: &str, acl: &AclList| {
         if !conns.is_empty() {
-            out.push(Told {
+            out.push(Notification {
                 event: WatcherEvent {
                     kind,
                     path: path.to_owned(),
@@ -93,7 +93,7 @@ mod tests {
         }
     }
 
-    fn told(table: &mut WatchTable, change: &Change) -> Vec<(EventKind, String)> {
+    fn reported(table: &mut WatchTable, change: &Change) -> Vec<(EventKind, String)> {
         let all = fire(table, change);
         all.into_iter()
             .map(|t| (t.event.kind, t.event.path))
@@ -101,13 +101,13 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_with_all_watches_on_a_deleted_node_is_told_once() {
+    fn a_connection_with_all_watches_on_a_deleted_node_is_notified_once() {
         let mut table = WatchTable::default();
         table.add(A, Registry::Data, Mode::Standard, "/a/b");
         table.add(A, Registry::Child, Mode::Standard, "/a/b");
         table.add(A, Registry::Child, Mode::Standard, "/a");
         assert_eq!(
-            told(&mut table, &deleted("/a/b")),
+            reported(&mut table, &deleted("/a/b")),
             [
                 (EventKind::NodeDeleted, "/a/b".into()),
                 (EventKind::NodeChildrenChanged, "/a".into())
@@ -122,7 +122,7 @@ mod tests {
         table.add(A, Registry::Child, Mode::Standard, "/");
         table.add(A, Registry::Data, Mode::Standard, "/a");
         assert_eq!(
-            told(&mut table, &created("/a")),
+            reported(&mut table, &created("/a")),
             [
                 (EventKind::NodeCreated, "/a".into()),
                 (EventKind::NodeChildrenChanged, "/".into())
@@ -131,32 +131,32 @@ mod tests {
     }
 
     #[test]
-    fn persistent_watches_are_told_of_everything_and_stay() {
+    fn persistent_watches_fire_for_everything_and_stay() {
         let mut table = WatchTable::default();
         table.add_lasting(A, Mode::Persistent, "/a");
         for _ in 0..2 {
             assert_eq!(
-                told(&mut table, &created("/a/b")),
+                reported(&mut table, &created("/a/b")),
                 [(EventKind::NodeChildrenChanged, "/a".into())]
             );
             assert_eq!(
-                told(&mut table, &deleted("/a")),
+                reported(&mut table, &deleted("/a")),
                 [(EventKind::NodeDeleted, "/a".into())]
             );
         }
     }
 
     #[test]
-    fn recursive_watches_are_never_told_of_children() {
+    fn recursive_watches_never_fire_for_children() {
         let mut table = WatchTable::default();
         table.add_lasting(A, Mode::Recursive, "/a");
         assert_eq!(
-            told(&mut table, &created("/a/b")),
+            reported(&mut table, &created("/a/b")),
             [(EventKind::NodeCreated, "/a/b".into())]
         );
         table.add(A, Registry::Child, Mode::Standard, "/a");
         assert_eq!(
-            told(&mut table, &deleted("/a/b")),
+            reported(&mut table, &deleted("/a/b")),
             [
                 (EventKind::NodeDeleted, "/a/b".into()),
                 (EventKind::NodeChildrenChanged, "/a".into())

@@ -272,13 +272,13 @@ impl WatchTable {
     /// Who is to be told of something at `path`, each once, in the order of their connections; uses
     /// up the standard watches among them.
     pub(crate) fn trigger(&mut self, registry: Registry, path: &str) -> Vec<ConnId> {
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         let mut used = Vec::new();
         if let Some(watchers) = self.by_path.get(path) {
             watchers.for_each(|conn, watch| {
                 let modes = watch.modes(registry);
                 if !modes.is_empty() {
-                    told.push(conn);
+                    reported.push(conn);
                 }
                 if modes.has(Mode::Standard) {
                     used.push((conn, watch));
@@ -291,22 +291,22 @@ impl WatchTable {
             self.set(conn, path, watch);
         }
         if registry == Registry::Data && self.recursive > 0 {
-            let at_path = told.len();
+            let at_path = reported.len();
             for ancestor in ancestors(path) {
                 if let Some(watchers) = self.by_path.get(ancestor) {
                     watchers.for_each(|conn, watch| {
                         if watch.is_recursive() {
-                            told.push(conn);
+                            reported.push(conn);
                         }
                     });
                 }
             }
-            if told.len() > at_path {
-                told.sort_unstable();
-                told.dedup();
+            if reported.len() > at_path {
+                reported.sort_unstable();
+                reported.dedup();
             }
         }
-        told
+        reported
     }
 
     /// Forgets a connection.

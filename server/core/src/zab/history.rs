@@ -1,4 +1,4 @@
-//! The recent committed transactions, and how to bring a learner level with them.
+//! The recent committed transactions, and how to synchronize a learner with them.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ pub(crate) struct History {
     max: HistoryLimits,
 }
 
-/// How a learner is brought level.
+/// How a learner is synchronized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncPlan {
     /// It has a prefix of the history: it gets what is after its last transaction.
@@ -96,7 +96,7 @@ impl History {
             return SyncPlan::Diff;
         }
         let (Some(first), Some(last)) = (self.recent.front(), self.recent.back()) else {
-            // Nothing but a state: only who has more of the same epoch can be brought level by less.
+            // Nothing but a state: only who has more of the same epoch can be synchronized by less.
             return if learner > applied && learner.counter() != 0 && applied != Zxid::ZERO {
                 SyncPlan::Trunc { keep: applied }
             } else {

@@ -22,8 +22,8 @@
 //! Observers follow the leader or, where `observerMasterPort` is set, any follower
 //! (`learner/master.rs`).
 
-mod bring_level;
 pub(crate) mod history;
 pub(crate) mod leader;
 pub(crate) mod learner;
 mod serve_learners;
+mod synchronize;

@@ -1,4 +1,4 @@
-//! What several stories ask, and the ensemble that most of them begin with.
+//! What several scenarios ask, and the ensemble that most of them begin with.
 
 use zk_core::ConnId;
 use zk_wire::Acl;

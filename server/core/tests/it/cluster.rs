@@ -9,8 +9,8 @@ use bytes::Bytes;
 use zk_core::db::Entry;
 use zk_core::{
     AuthSettings, Bugs, ClientFrame, Configs, ConnId, Credentials, Database, DiskOp, DiskSeq,
-    ElectionCause, HistoryLimits, Input, LinkId, Mono, NONCE_LEN, NodeKinds, Now, Output, Outputs,
-    Peer, PeerConfig, PeerEvent, ReconfigSettings, RecoveryBuilder, SessionKinds, Trust,
+    ElectionCause, HistoryLimits, HistoryState, Input, LinkId, Mono, NONCE_LEN, NodeKinds, Now,
+    Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings, RecoveryBuilder, SessionKinds,
 };
 use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
 use zk_wire::jute::Reader;
@@ -42,7 +42,7 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         audit: false,
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
-        hand_over: true,
+        transfer: true,
         hold: zk_core::HoldSettings::default(),
         limits: zk_core::config::ClientLimits::default(),
         reconfig: ReconfigSettings::default(),
@@ -112,7 +112,7 @@ impl Disk {
         let mut builder = RecoveryBuilder::new();
         if self.distrusted {
             let mut recovery = builder.finish(self.accepted, self.current);
-            recovery.trust = Trust::Damaged;
+            recovery.history_state = HistoryState::Damaged;
             return recovery;
         }
         if let Some((zxid, body)) = &self.snapshot {
@@ -128,7 +128,7 @@ impl Disk {
         let mut recovery = builder.finish(self.accepted, self.current);
         let empty = self.snapshot.is_none() && self.log.is_empty();
         if empty && !self.initialize && !autocreate {
-            recovery.trust = Trust::Lost;
+            recovery.history_state = HistoryState::Lost;
         }
         recovery
     }
@@ -179,7 +179,7 @@ pub(crate) struct Cluster {
     next_conn: u64,
     pub(crate) inbox: BTreeMap<ConnId, Vec<Got>>,
     /// What was said, one line each.
-    pub(crate) story: Vec<String>,
+    pub(crate) trace: Vec<String>,
     /// What was said of namespaces, one line each.
     pub(crate) traffic: Vec<String>,
     /// Everything that members tell whoever operates them, and which of them did.
@@ -200,8 +200,8 @@ pub(crate) struct Cluster {
     pub(crate) wants_read_only: bool,
     /// Who the next clients are beside their address, before they say anything.
     pub(crate) proven: Vec<Id>,
-    /// Whether members that start from here on take part in passing on the lead, and tell whose session left.
-    pub(crate) hand_over: bool,
+    /// Whether members that start from here on take part in transferring the leadership, and tell whose session left.
+    pub(crate) transfer: bool,
     /// Whether observers follow followers.
     pub(crate) observer_masters: bool,
     /// As above.
@@ -242,7 +242,7 @@ impl Cluster {
             next_link: 2,
             next_conn: 1,
             inbox: BTreeMap::new(),
-            story: Vec::new(),
+            trace: Vec::new(),
             traffic: Vec::new(),
             events: Vec::new(),
             text: config.to_owned(),
@@ -254,7 +254,7 @@ impl Cluster {
             auth: AuthSettings::default(),
             wants_read_only: false,
             proven: Vec::new(),
-            hand_over: true,
+            transfer: true,
             observer_masters: false,
             roll_over_at: zk_core::config::ROLL_OVER_AT,
             hold: zk_core::HoldSettings::default(),
@@ -298,7 +298,7 @@ impl Cluster {
             kinds: self.kinds,
             roll_over_at: self.roll_over_at,
             observer_masters: self.observer_masters,
-            hand_over: self.hand_over,
+            transfer: self.transfer,
             hold: self.hold,
             limits: self.limits,
             reconfig: self.reconfig,
@@ -465,7 +465,7 @@ impl Cluster {
                 }
                 Output::ToLink { link, packet } => {
                     if !matches!(packet, zk_wire::quorum::Packet::Heartbeat(_)) {
-                        self.story.push(format!("{me} says {}", brief(&packet)));
+                        self.trace.push(format!("{me} says {}", brief(&packet)));
                     }
                     let input = self.other_end(me, link).map(|(to, link, up)| {
                         let input = if up {
@@ -479,7 +479,7 @@ impl Cluster {
                 }
                 Output::SnapshotToLink { link, state } => {
                     let zxid = state.last_applied();
-                    self.story.push(format!("{me} says SNAP {zxid}"));
+                    self.trace.push(format!("{me} says SNAP {zxid}"));
                     let mut builder = RecoveryBuilder::new();
                     load(&mut builder, zxid, &body_of(&state));
                     let database = builder.into_database().unwrap();
@@ -493,7 +493,7 @@ impl Cluster {
                     }
                 }
                 Output::CloseLink { link, why } => {
-                    self.story.push(format!("{me} closes: {why}"));
+                    self.trace.push(format!("{me} closes: {why}"));
                     if let Some((to, other, _)) = self.other_end(me, link) {
                         self.links.retain(|(_, a, _, b)| *a != other && *b != other);
                         self.queue
@@ -513,32 +513,32 @@ impl Cluster {
                 }) => {
                     let leader = leader.map_or("nobody".to_owned(), |sid| sid.to_string());
                     let phase = phase.name();
-                    self.story
+                    self.trace
                         .push(format!("{me} is {state:?}, {phase}, leader {leader}"));
                 }
                 Output::Event(
                     event @ (PeerEvent::DigestMismatch { .. }
                     | PeerEvent::Outvoted { .. }
                     | PeerEvent::NobodyIsRight { .. }),
-                ) if self.may_differ => self.story.push(format!("{me}: {event:?}")),
+                ) if self.may_differ => self.trace.push(format!("{me}: {event:?}")),
                 Output::Event(PeerEvent::ElectionGoesOn { election, at }) => {
                     let s = at.since(election.since).as_secs();
-                    self.story
+                    self.trace
                         .push(format!("nobody is elected at {me} after {s} s"));
                 }
                 Output::Event(PeerEvent::DigestMismatch { zxid, .. }) => {
                     panic!("{me}: digest mismatch at {zxid}");
                 }
                 Output::Event(
-                    event @ (PeerEvent::HandedOver { .. }
-                    | PeerEvent::HandOverFailed { .. }
-                    | PeerEvent::HandOverRefused { .. }
+                    event @ (PeerEvent::Transferred { .. }
+                    | PeerEvent::TransferFailed { .. }
+                    | PeerEvent::TransferRefused { .. }
                     | PeerEvent::MayLeave
                     | PeerEvent::Formed
                     | PeerEvent::FormRefused { .. }
                     | PeerEvent::LimitReached { .. }
                     | PeerEvent::HoldEnded { .. }),
-                ) => self.story.push(format!("{me}: {event:?}")),
+                ) => self.trace.push(format!("{me}: {event:?}")),
                 Output::Event(PeerEvent::Read { namespace, bytes }) => {
                     self.traffic.push(format!("{me} reads {namespace} {bytes}"));
                 }
@@ -696,20 +696,20 @@ impl Cluster {
     ) {
         let frame = request.encode_with_header(Xid(xid));
         let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
-        let said = self.story.len();
+        let said = self.trace.len();
         self.give(Sid(sid), Input::ClientFrame { conn, frame });
-        while !self.story[said..].iter().any(|s| s.contains(until)) {
+        while !self.trace[said..].iter().any(|s| s.contains(until)) {
             let (to, input) = self.queue.pop_front().unwrap();
             self.give(to, input);
         }
     }
 
-    /// Tells a server to pass on the lead.
-    pub(crate) fn hand_over(&mut self, sid: i64, to: Option<i64>) {
-        let input = Input::HandOver {
+    /// Tells a server to transfer the leadership.
+    pub(crate) fn transfer(&mut self, sid: i64, to: Option<i64>) {
+        let input = Input::Transfer {
             to: to.map(Sid),
             patience_ms: 1000,
-            cause: ElectionCause::HandOver,
+            cause: ElectionCause::Transfer,
         };
         self.give(Sid(sid), input);
         self.settle();

@@ -1,7 +1,7 @@
 //! Servers whose data differ although their histories end alike: files that were changed, or copied from elsewhere.
 
 use bytes::Bytes;
-use zk_core::Trust;
+use zk_core::HistoryState;
 use zk_wire::client::{ConnectResponse, Request};
 
 use crate::asks::{create, exists, three};
@@ -66,7 +66,7 @@ fn with_wrong_data(wrong: i64) -> (Cluster, ConnectResponse) {
 }
 
 fn said(c: &Cluster, what: &str) -> bool {
-    c.story.iter().any(|line| line.contains(what))
+    c.trace.iter().any(|line| line.contains(what))
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_follower_that_differs_takes_the_state_of_its_leader() {
     assert!(said(&c, "3 says SNAP"));
     assert!(has(&data(&mut c, 1), RIGHT));
     let status = c.status(1);
-    assert!(status.serving && status.has_vote && status.history == Trust::Whole);
+    assert!(status.serving && status.has_vote && status.history == HistoryState::Whole);
     assert_eq!(c.leader(), Some(3), "nobody else notices");
     assert_eq!(status.digest, c.status(3).digest);
 }
@@ -95,7 +95,7 @@ fn a_follower_that_differs_takes_the_state_of_its_leader() {
 fn a_leader_that_differs_passes_on_the_lead_first() {
     let (mut c, _) = with_wrong_data(3);
     let leader = c.leader().unwrap();
-    c.hand_over(leader, Some(3));
+    c.transfer(leader, Some(3));
     c.run(500);
     assert_eq!(c.leader(), Some(3));
     ask(&mut c, 1, create("/b", 0));
@@ -151,7 +151,7 @@ fn a_server_that_is_killed_before_it_has_the_new_state_does_not_go_back_to_its_o
         let (mut c, session) = with_wrong_data(wrong);
         let leader = c.leader().unwrap();
         if leader != 3 {
-            c.hand_over(leader, Some(3));
+            c.transfer(leader, Some(3));
             c.run(500);
         }
         assert_eq!(c.leader(), Some(3));

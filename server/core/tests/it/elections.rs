@@ -11,7 +11,7 @@ fn a_server_without_a_quorum_says_who_is_unreachable_at_intervals_that_grow() {
     let mut c = Cluster::new(THREE);
     c.start(1);
     c.run(31_000);
-    let reports: Vec<&str> = c.story.iter().map(String::as_str).collect();
+    let reports: Vec<&str> = c.trace.iter().map(String::as_str).collect();
     let reports = reports.into_iter().filter(|line| line.contains("elected"));
     let expected = [2, 6, 14, 30].map(|s| format!("nobody is elected at 1 after {s} s"));
     assert_eq!(reports.collect::<Vec<_>>(), expected);

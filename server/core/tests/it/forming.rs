@@ -1,7 +1,7 @@
 //! Ensembles form on somebody's word, and servers that are in no list join without a vote, whatever is
 //! on their disks.
 
-use zk_core::Trust;
+use zk_core::HistoryState;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::election::ServerState;
@@ -75,14 +75,14 @@ fn stop(c: &mut Cluster, sids: &[i64]) {
 
 fn said(c: &Cluster, sid: i64, what: &str) -> bool {
     let start = format!("{sid}: ");
-    let mut lines = c.story.iter();
+    let mut lines = c.trace.iter();
     lines.any(|line| line.starts_with(&start) && line.contains(what))
 }
 
 #[test]
 fn an_ensemble_forms_on_somebodys_word() {
     let mut c = empty(&[1, 2, 3]);
-    assert_eq!(c.status(1).history, Trust::Lost);
+    assert_eq!(c.status(1).history, HistoryState::Lost);
     c.form(1);
     c.run(LONG_MS);
     assert!(said(&c, 1, "Formed") && c.status(1).has_vote);
@@ -90,12 +90,12 @@ fn an_ensemble_forms_on_somebodys_word() {
     c.form(2);
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(2));
-    // The third is brought level, which is as good, and to ask again does no harm.
+    // The third is synchronized, which is as good, and to ask again does no harm.
     assert!(c.status(3).has_vote && c.status(3).serving);
     for sid in [1, 2, 3] {
         c.form(sid);
     }
-    assert!(said(&c, 3, "Formed") && !c.story.iter().any(|s| s.contains("FormRefused")));
+    assert!(said(&c, 3, "Formed") && !c.trace.iter().any(|s| s.contains("FormRefused")));
     assert_eq!(c.leader(), Some(2), "nobody is disturbed");
     // The word outlives a restart, until there is something to lose.
     stop(&mut c, &[1, 2, 3]);
@@ -115,14 +115,14 @@ fn nobody_vouches_for_who_had_a_history_or_is_no_member() {
     stop(&mut c, &[1, 2, 3]);
     c.wipe(1);
     c.start(1);
-    assert_eq!(c.status(1).history, Trust::Lost);
+    assert_eq!(c.status(1).history, HistoryState::Lost);
     c.start(2);
     c.run(LONG_MS);
     assert_eq!(c.leader(), None, "one that lost everything does not help");
     c.start(3);
     c.run(LONG_MS);
     assert!(c.leader().is_some());
-    assert_eq!(c.status(1).history, Trust::Whole, "brought level");
+    assert_eq!(c.status(1).history, HistoryState::Whole, "brought level");
 
     stop(&mut c, &[1, 2, 3]);
     c.join(4, &list(&[1, 2, 3], 0));
@@ -193,7 +193,11 @@ fn retired_disks_do_not_form_an_ensemble_of_their_own() {
     c.set_file(&list(&[1], one.version));
     for sid in [2, 3] {
         c.start(sid);
-        assert_eq!(c.status(sid).history, Trust::Whole, "the disk is trusted");
+        assert_eq!(
+            c.status(sid).history,
+            HistoryState::Whole,
+            "the disk is trusted"
+        );
     }
     c.run(LONG_MS);
     assert_eq!(c.leader(), None, "neither elects the other");
@@ -231,14 +235,14 @@ fn a_joiner_that_lost_its_disk_does_not_help_to_elect() {
     let proposed = c.status(1).configs.unwrap().proposed;
     assert!(proposed.is_some(), "from its log");
     c.set_file(&list(&[1], 0));
-    let before = c.story.len();
+    let before = c.trace.len();
     c.start(2);
     c.run(LONG_MS);
     assert!(c.status(2).joining);
-    let story = c.story[before..].join("\n");
+    let trace = c.trace[before..].join("\n");
     assert!(
-        !story.contains("Leading"),
-        "it may have acknowledged something: {story}"
+        !trace.contains("Leading"),
+        "it may have acknowledged something: {trace}"
     );
     c.kill(2);
     c.put_disk(2, two);

@@ -183,10 +183,10 @@ fn where_nobody_is_held_connections_end_with_the_leader_and_sessions_live_on() {
 
 /// Server 1 loses the connection to its leader, and nothing reaches it until it is resumed.
 fn part(c: &mut Cluster) {
-    let before = c.story.len();
+    let before = c.trace.len();
     c.link_breaks(1);
     c.run_until(|c| {
-        let mut since = c.story[before..].iter();
+        let mut since = c.trace[before..].iter();
         since.any(|line| line.starts_with("1 is Looking"))
     });
     c.pause(1);
@@ -238,32 +238,32 @@ fn who_may_have_missed_events_has_to_come_back_for_them() {
     c.send(1, watches, 1, exists("/b1", true));
     assert_eq!(c.headers(watches), [(1, -101)]);
     part(&mut c);
-    c.hand_over(3, Some(2));
+    c.transfer(3, Some(2));
     write(&mut c, "b");
     c.resume(1, |_| {});
     c.run(2000);
-    let story = c.story.join("\n");
-    assert!(story.contains("2 says SNAP") && c.status(1).serving);
+    let trace = c.trace.join("\n");
+    assert!(trace.contains("2 says SNAP") && c.status(1).serving);
     assert_eq!(c.take(watches), [UNKNOWABLE]);
 }
 
-/// Leaders that do not take part in hand-overs, as Apache's, do not say whose session left.
+/// Leaders that do not take part in leadership transfers, as Apache's, do not say whose session left.
 #[test]
 fn who_went_to_another_server_is_not_held_for_the_next_leader() {
-    for is_told in [true, false] {
+    for is_notified in [true, false] {
         let mut c = Cluster::new(THREE);
-        c.hand_over = is_told;
+        c.transfer = is_notified;
         (1..=3).for_each(|sid| c.start(sid));
         c.run(3000);
         let (old, session) = c.connect(1, None);
         let (new, _) = c.connect(2, Some(&session));
-        if !is_told {
+        if !is_notified {
             c.send(2, new, 1, create("/a", 0));
             assert_eq!(c.headers(new), [(1, 0)]);
         }
         assert_eq!(c.take(old), []);
         c.kill(3);
-        assert_eq!(c.take(old), [LOST], "told: {is_told}");
+        assert_eq!(c.take(old), [LOST], "told: {is_notified}");
         c.run(2000);
         c.send(2, new, 2, create("/b", 0));
         assert_eq!(c.headers(new), [(2, 0)]);
@@ -279,7 +279,7 @@ fn a_server_learns_which_sessions_moved_while_it_was_away() {
     c.resume(1, |_| {});
     c.run(2000);
     assert!(c.status(1).serving);
-    c.hand_over(3, Some(2));
+    c.transfer(3, Some(2));
     c.run(100);
     assert_eq!(c.take(old), [LOST]);
     assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
@@ -289,10 +289,10 @@ fn a_server_learns_which_sessions_moved_while_it_was_away() {
 fn a_server_learns_that_a_session_moved_which_has_not_written_under_this_leader() {
     let (mut c, [stays, ..]) = three();
     let (old, session) = c.connect(1, None);
-    c.hand_over(3, Some(2));
+    c.transfer(3, Some(2));
     c.run(100);
     let (new, _) = c.connect(3, Some(&session));
-    c.hand_over(2, Some(3));
+    c.transfer(2, Some(3));
     c.run(100);
     assert_eq!(c.take(old), [LOST]);
     assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
@@ -380,9 +380,9 @@ fn a_write_that_only_its_leader_had_is_made_once_under_the_next_and_no_client_le
     assert_eq!(c.leader(), Some(2));
     c.back(3);
     c.run(1000);
-    let story = c.story.join("\n");
-    assert!(story.contains("Trunc"), "{story}");
-    assert_eq!(c.headers(writes), [(1, 0)], "{story}");
+    let trace = c.trace.join("\n");
+    assert!(trace.contains("Trunc"), "{trace}");
+    assert_eq!(c.headers(writes), [(1, 0)], "{trace}");
     for (xid, path, err) in [(2, "/once-0000000000", 0), (3, "/once-0000000001", -101)] {
         c.send(3, looks, xid, exists(path, false));
         assert_eq!(c.headers(looks), [(xid, err)], "{path}");
@@ -392,20 +392,20 @@ fn a_write_that_only_its_leader_had_is_made_once_under_the_next_and_no_client_le
 #[test]
 fn the_lead_is_passed_on_without_an_election() {
     let (mut c, conns) = three();
-    c.story.clear();
-    c.hand_over(3, None);
-    assert_eq!(c.leader(), Some(2), "{}", c.story.join("\n"));
+    c.trace.clear();
+    c.transfer(3, None);
+    assert_eq!(c.leader(), Some(2), "{}", c.trace.join("\n"));
     for (sid, conn) in (1..).zip(conns) {
         c.send(sid, conn, 1, create(&format!("/n{sid}"), 0));
         assert_eq!(c.headers(conn), [(1, 0)]);
     }
-    c.hand_over(2, Some(1));
+    c.transfer(2, Some(1));
     assert_eq!(c.leader(), Some(1));
-    assert!(c.story.iter().all(|s| !s.contains("Looking")));
+    assert!(c.trace.iter().all(|s| !s.contains("Looking")));
     assert_eq!(c.status(3).epoch.0, 3);
-    c.hand_over(2, Some(3));
-    let refused = "HandOverRefused { why: \"this server is not the leader\" }";
-    assert!(c.story.iter().any(|s| s.contains(refused)));
+    c.transfer(2, Some(3));
+    let refused = "TransferRefused { why: \"this server is not the leader\" }";
+    assert!(c.trace.iter().any(|s| s.contains(refused)));
 }
 
 #[test]
@@ -414,14 +414,14 @@ fn the_lead_is_passed_on_before_the_first_write_of_an_epoch_to_one_with_a_snapsh
     c.send(3, three, 1, create("/a", 0));
     c.kill(1);
     c.wipe(1);
-    c.hand_over(3, Some(2));
+    c.transfer(3, Some(2));
     c.start(1);
     c.run(200);
-    assert!(c.status(1).serving, "{}", c.story.join("\n"));
+    assert!(c.status(1).serving, "{}", c.trace.join("\n"));
     let status = c.status(2);
     assert_eq!((status.zxid_logged.epoch().0, status.epoch.0), (1, 2));
-    c.hand_over(2, Some(1));
-    assert_eq!(c.leader(), Some(1), "{}", c.story.join("\n"));
+    c.transfer(2, Some(1));
+    assert_eq!(c.leader(), Some(1), "{}", c.trace.join("\n"));
     c.run(200);
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, create("/b", 0));
@@ -432,24 +432,24 @@ fn the_lead_is_passed_on_before_the_first_write_of_an_epoch_to_one_with_a_snapsh
 fn a_leader_that_passed_on_the_lead_is_let_go_when_a_quorum_follows_without_it() {
     let (mut c, _) = three();
     c.kill(1);
-    c.hand_over(3, None);
+    c.transfer(3, None);
     assert_eq!(c.leader(), Some(2));
     c.ask_to_leave(3);
-    let may_leave = |c: &Cluster| c.story.iter().any(|s| s.contains("3: MayLeave"));
+    let may_leave = |c: &Cluster| c.trace.iter().any(|s| s.contains("3: MayLeave"));
     assert!(!may_leave(&c), "server 2 alone is no quorum");
     c.start(1);
     c.run(3000);
-    assert!(may_leave(&c), "{}", c.story.join("\n"));
+    assert!(may_leave(&c), "{}", c.trace.join("\n"));
 }
 
 #[test]
 fn a_lead_that_nobody_can_take_is_kept() {
     let (mut c, [.., three]) = three();
     c.kill(1);
-    c.hand_over(3, Some(1));
+    c.transfer(3, Some(1));
     assert_eq!(c.leader(), Some(3));
     let refused = "server 1 is not a voter in sync with the leader";
-    assert!(c.story.iter().any(|s| s.contains(refused)));
+    assert!(c.trace.iter().any(|s| s.contains(refused)));
     c.send(3, three, 1, create("/a", 0));
     assert_eq!(c.headers(three), [(1, 0)]);
 }
@@ -462,7 +462,7 @@ fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
         c.start(sid);
     }
     c.run(3000);
-    c.story.clear();
+    c.trace.clear();
     let (conn, _) = c.connect(1, None);
     for xid in 1..=20 {
         c.send(1, conn, xid, create(&format!("/n{xid}"), 0));
@@ -470,5 +470,5 @@ fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
     }
     let status = c.status(1);
     assert_eq!((status.epoch.0, status.leader.map(|s| s.0)), (3, Some(3)));
-    assert!(c.story.iter().all(|s| !s.contains("Looking")));
+    assert!(c.trace.iter().all(|s| !s.contains("Looking")));
 }

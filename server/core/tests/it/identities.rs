@@ -191,7 +191,7 @@ fn a_write_that_cannot_pass_is_refused_early_in_its_turn_and_costs_nothing() {
 }
 
 #[test]
-fn who_may_not_read_is_told_nothing_and_has_used_up_the_watch() {
+fn who_may_not_read_gets_no_event_and_has_used_up_the_watch() {
     let (mut c, follower) = three(AuthSettings::default());
     let (watcher, _) = c.connect(follower, None);
     let (owner, _) = c.connect(follower, None);
@@ -238,12 +238,12 @@ fn a_node_that_goes_is_announced_to_those_who_could_read_it() {
     c.send(follower, owner, 3, create("/a/b", open()));
     let path = "/a/b".to_owned();
     c.send(follower, owner, 4, Request::Delete { path, version: -1 });
-    let told = |kind, path: &str| (kind, path.to_owned());
+    let reported = |kind, path: &str| (kind, path.to_owned());
     assert_eq!(
         events(&mut c, stranger),
         [
-            told(EventKind::NodeCreated, "/a/b"),
-            told(EventKind::NodeDeleted, "/a/b")
+            reported(EventKind::NodeCreated, "/a/b"),
+            reported(EventKind::NodeDeleted, "/a/b")
         ]
     );
     let seen = c.headers(owner);

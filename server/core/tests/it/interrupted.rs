@@ -1,4 +1,4 @@
-//! Servers that are brought level and lose their leader meanwhile, or take long.
+//! Servers that are synchronized and lose their leader meanwhile, or take long.
 
 use zk_core::{ConnId, Input};
 use zk_wire::Zxid;
@@ -41,9 +41,9 @@ fn is_proposal(input: &Input) -> bool {
 #[track_caller]
 fn breaks(c: &mut Cluster, sid: i64) {
     c.link_breaks(sid);
-    let before = c.story.len();
+    let before = c.trace.len();
     let looks = format!("{sid} is Looking, election, leader nobody");
-    c.run_until(|c| c.story[before..].contains(&looks));
+    c.run_until(|c| c.trace[before..].contains(&looks));
     assert_eq!(c.status(sid).zxid_logged, c.durable(sid));
 }
 
@@ -53,7 +53,7 @@ fn a_snapshot_that_was_not_completed_leaves_nothing_in_memory() {
     let state = |c: &Cluster| (c.status(1).zxid_applied, c.status(1).digest);
     let before = state(&c);
     c.run_until(|c| is_new_leader(c.next()));
-    assert!(c.story.iter().any(|line| line.contains("says SNAP")));
+    assert!(c.trace.iter().any(|line| line.contains("says SNAP")));
     breaks(&mut c, 1);
     assert_eq!(state(&c), before);
     c.run(1000);
@@ -89,7 +89,7 @@ fn a_proposal_that_comes_while_the_history_is_taken_over_may_wait_for_longer_tha
     let mut c = three();
     let (conn, _) = c.connect(3, None);
     c.kill(1);
-    let before = c.story.len();
+    let before = c.trace.len();
     c.boot(1);
     c.run_until(|c| is_new_leader(c.next()));
     c.pause(1);
@@ -98,8 +98,8 @@ fn a_proposal_that_comes_while_the_history_is_taken_over_may_wait_for_longer_tha
     c.run(4000);
     c.resume(1, |waiting| assert!(waiting.iter().any(is_proposal)));
     c.run(1000);
-    let story = c.story[before..].join("\n");
-    assert!(!story.contains("3 closes"), "{story}");
+    let trace = c.trace[before..].join("\n");
+    assert!(!trace.contains("3 closes"), "{trace}");
     assert!(c.status(1).serving);
     assert_eq!(c.status(1).digest, c.status(3).digest);
 }

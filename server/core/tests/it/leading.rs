@@ -4,7 +4,7 @@ use zk_core::{DiskOp, Input, LinkId};
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{Comparison, HandOver, LearnerInfo, Packet};
+use zk_wire::quorum::{Comparison, LearnerInfo, Packet, Transfer};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use crate::asks::{THREE, create};
@@ -150,9 +150,9 @@ fn zxids(of: &[(u32, u32)]) -> Vec<Zxid> {
 }
 
 /// A learner comes whose last is `last`, while the leader has the last `in_memory` of [`LOG`] in memory, and its disk
-/// gives `on_disk` if it is asked. Checks how the learner is brought level, and by which transactions.
+/// gives `on_disk` if it is asked. Checks how the learner is synchronized, and by which transactions.
 #[track_caller]
-fn level(
+fn in_sync(
     in_memory: usize,
     last: (u32, u32),
     on_disk: Option<&[(u32, u32)]>,
@@ -187,34 +187,34 @@ fn level(
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     let synchronized =
         format!("Synchronized {{ sid: Sid(1), sync: Synchronization {{ how: {how:?},");
-    assert_eq!(s.told(&synchronized), 1, "{:?}", s.events);
+    assert_eq!(s.reported(&synchronized), 1, "{:?}", s.events);
 }
 
 #[test]
 fn what_memory_has_no_more_comes_from_the_log_without_a_gap() {
     let behind = &LOG[2..];
-    level(3, (1, 2), Some(behind), "DIFF from the log", behind);
-    level(2, (1, 2), Some(behind), "DIFF from the log", behind);
+    in_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
+    in_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
     // Memory went on since the log was read: in an epoch, and to the second of the next one.
-    level(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
-    level(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
-    level(3, (1, 2), Some(&[]), "SNAP", &[]);
+    in_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
+    in_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
+    in_sync(3, (1, 2), Some(&[]), "SNAP", &[]);
 }
 
 #[test]
 fn the_log_is_read_only_for_who_can_go_on_with_it() {
-    level(3, (2, 1), None, "DIFF", &[(2, 2)]);
+    in_sync(3, (2, 1), None, "DIFF", &[(2, 2)]);
     // It asks for a snapshot; and it has what nobody knows.
-    level(3, (0, 0), None, "SNAP", &[]);
-    level(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
-    level(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
-    level(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+    in_sync(3, (0, 0), None, "SNAP", &[]);
+    in_sync(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
+    in_sync(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+    in_sync(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
 }
 
-/// Something that a follower is asked about passing on the lead.
-fn hand_overs(s: &mut Scripted, link: LinkId) -> Vec<HandOver> {
+/// Something that a follower is asked about transferring the leadership.
+fn transfers(s: &mut Scripted, link: LinkId) -> Vec<Transfer> {
     let step = |packet| {
-        if let Packet::HandOver(step) = packet {
+        if let Packet::Transfer(step) = packet {
             Some(step)
         } else {
             None
@@ -224,10 +224,10 @@ fn hand_overs(s: &mut Scripted, link: LinkId) -> Vec<HandOver> {
 }
 
 fn passes_on(s: &mut Scripted, to: i64) {
-    s.give(Input::HandOver {
+    s.give(Input::Transfer {
         to: Some(Sid(to)),
         patience_ms: TICK_MS,
-        cause: zk_core::ElectionCause::HandOver,
+        cause: zk_core::ElectionCause::Transfer,
     });
 }
 
@@ -240,7 +240,7 @@ fn the_lead_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() 
     s.ack(&[one]);
     assert_eq!(s.answers(client), [(1, 0)], "committed");
     passes_on(&mut s, 2);
-    assert_eq!(hand_overs(&mut s, two), [], "it does not have that yet");
+    assert_eq!(transfers(&mut s, two), [], "it does not have that yet");
     s.asks(client, 2, sync());
     assert_eq!(s.answers(client), [(2, 0)], "nothing waits");
     s.said_to(one);
@@ -249,18 +249,18 @@ fn the_lead_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() 
     assert_eq!(proposals(&s.said_to(one)), []);
     s.ack(&[two]);
     let last = s.peer.status().zxid_logged;
-    assert_eq!(hand_overs(&mut s, two), [HandOver::Offer(last)]);
-    for answer in [HandOver::Refused, HandOver::Accepted] {
-        s.hears(one, Packet::HandOver(answer));
+    assert_eq!(transfers(&mut s, two), [Transfer::Offer(last)]);
+    for answer in [Transfer::Refused, Transfer::Accepted] {
+        s.hears(one, Packet::Transfer(answer));
         assert_eq!(
-            s.told("HandOverFailed") + s.told("HandedOver"),
+            s.reported("TransferFailed") + s.reported("Transferred"),
             0,
             "nobody asked it"
         );
     }
     assert_eq!(s.answers(client), []);
-    s.hears(two, Packet::HandOver(HandOver::Refused));
-    assert_eq!(s.told("HandOverFailed"), 1);
+    s.hears(two, Packet::Transfer(Transfer::Refused));
+    assert_eq!(s.reported("TransferFailed"), 1);
     s.ack(&[one]);
     assert_eq!(s.answers(client), [(3, 0), (4, 0)], "it leads on");
 }
@@ -273,22 +273,22 @@ fn the_lead_is_not_offered_while_something_is_not_committed() {
     s.client();
     s.ack(&links[1..2]);
     passes_on(&mut s, 2);
-    assert_eq!(hand_overs(&mut s, links[1]), [], "two of five have it");
+    assert_eq!(transfers(&mut s, links[1]), [], "two of five have it");
     s.ack(&links[2..]);
-    assert_eq!(hand_overs(&mut s, links[1]).len(), 1);
+    assert_eq!(transfers(&mut s, links[1]).len(), 1);
 }
 
 #[test]
 fn the_lead_can_be_passed_on_before_anything_is_written() {
     let (mut s, [one, two]) = three();
     passes_on(&mut s, 2);
-    assert_eq!(hand_overs(&mut s, two), [HandOver::Offer(Zxid::ZERO)]);
-    s.hears(two, Packet::HandOver(HandOver::Accepted));
-    assert_eq!(hand_overs(&mut s, one), [HandOver::Follow(Sid(2))]);
+    assert_eq!(transfers(&mut s, two), [Transfer::Offer(Zxid::ZERO)]);
+    s.hears(two, Packet::Transfer(Transfer::Accepted));
+    assert_eq!(transfers(&mut s, one), [Transfer::Follow(Sid(2))]);
     assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
 }
 
-/// The lead is about to go to server 2, which does not have everything.
+/// The leadership is about to go to server 2, which does not have everything.
 fn passing_on() -> (Scripted, [LinkId; 2]) {
     let (mut s, [one, two]) = three();
     s.client();
@@ -301,15 +301,18 @@ fn passing_on() -> (Scripted, [LinkId; 2]) {
 fn a_successor_that_takes_too_long_or_is_gone_gets_no_lead() {
     let (mut s, _) = passing_on();
     s.run(TICK_MS - 1);
-    assert_eq!(s.told("HandOverFailed"), 0);
+    assert_eq!(s.reported("TransferFailed"), 0);
     s.run(1);
-    assert_eq!(s.told("HandOverFailed { why: \"it takes too long\" }"), 1);
+    assert_eq!(
+        s.reported("TransferFailed { why: \"it takes too long\" }"),
+        1
+    );
     assert!(s.peer.status().serving);
 
     let (mut s, [_, two]) = passing_on();
     s.breaks(two);
     assert_eq!(
-        s.told("HandOverFailed { why: \"the chosen server disconnected\" }"),
+        s.reported("TransferFailed { why: \"the chosen server disconnected\" }"),
         1
     );
     assert!(s.peer.status().serving);
@@ -329,11 +332,11 @@ fn not_more_than_20_000_requests_wait_for_a_successor() {
         s.hears(one, Packet::Request(request.clone()));
     }
     s.give(Input::Tick);
-    assert_eq!(s.told("HandOverFailed"), 0);
+    assert_eq!(s.reported("TransferFailed"), 0);
     s.hears(one, Packet::Request(request));
     s.give(Input::Tick);
     assert_eq!(
-        s.told("HandOverFailed { why: \"too many requests are waiting for it\" }"),
+        s.reported("TransferFailed { why: \"too many requests are waiting for it\" }"),
         1
     );
 }
@@ -347,14 +350,14 @@ fn the_lead_is_not_offered_where_a_quorum_knows_nothing_of_that() {
     s.votes.clear();
     passes_on(&mut s, 2);
     for link in links {
-        assert_eq!(hand_overs(&mut s, link), []);
+        assert_eq!(transfers(&mut s, link), []);
     }
     assert_eq!(s.peer.status().state, ServerState::Looking);
     assert_eq!(s.votes.last().and_then(|n| n.vote.leader), Some(Sid(2)));
 }
 
 #[test]
-fn only_who_understands_it_is_told_whom_to_follow() {
+fn only_who_understands_it_learns_whom_to_follow() {
     let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
     let mut s = Setup::new(3, &observed).start();
     let links = s.leads(&[older(1), info(2)]);
@@ -365,11 +368,11 @@ fn only_who_understands_it_is_told_whom_to_follow() {
     let connecting = s.connects();
     s.hears(connecting, Packet::ObserverInfo(info(5)));
     passes_on(&mut s, 2);
-    s.hears(links[1], Packet::HandOver(HandOver::Accepted));
-    assert_eq!(hand_overs(&mut s, observer), [HandOver::Follow(Sid(2))]);
-    assert_eq!(hand_overs(&mut s, links[1]), [HandOver::Offer(Zxid::ZERO)]);
+    s.hears(links[1], Packet::Transfer(Transfer::Accepted));
+    assert_eq!(transfers(&mut s, observer), [Transfer::Follow(Sid(2))]);
+    assert_eq!(transfers(&mut s, links[1]), [Transfer::Offer(Zxid::ZERO)]);
     for link in [links[0], connecting] {
-        assert_eq!(hand_overs(&mut s, link), []);
+        assert_eq!(transfers(&mut s, link), []);
     }
 }
 
@@ -378,17 +381,13 @@ fn who_is_about_to_stop_may_do_so_when_another_has_the_history() {
     let mut s = Setup::new(3, THREE).start();
     let one = s.leads(&[info(1)])[0];
     let two = s.joined(&[info(2)], Zxid::ZERO)[0];
-    s.hears(one, Packet::HandOver(HandOver::Leaves));
-    assert_eq!(
-        hand_overs(&mut s, one),
-        [],
-        "the other one is not level yet"
-    );
+    s.hears(one, Packet::Transfer(Transfer::Leaves));
+    assert_eq!(transfers(&mut s, one), [], "the other one is not level yet");
     s.serve(&[two]);
-    assert_eq!(hand_overs(&mut s, one), [HandOver::MayLeave]);
-    s.hears(one, Packet::HandOver(HandOver::Leaves));
-    assert_eq!(hand_overs(&mut s, one), [], "it knows");
-    assert_eq!(hand_overs(&mut s, two), [], "it did not ask");
+    assert_eq!(transfers(&mut s, one), [Transfer::MayLeave]);
+    s.hears(one, Packet::Transfer(Transfer::Leaves));
+    assert_eq!(transfers(&mut s, one), [], "it knows");
+    assert_eq!(transfers(&mut s, two), [], "it did not ask");
 }
 
 #[test]
@@ -413,7 +412,7 @@ fn a_leader_that_is_removed_serves_nobody_and_waits_for_its_followers_no_longer_
     let zxid = s.peer.status().zxid_applied;
     let leader = Sid(1);
     let activate = Packet::CommitAndActivate { zxid, leader };
-    let gives_up = Packet::HandOver(HandOver::GivesUp);
+    let gives_up = Packet::Transfer(Transfer::GivesUp);
     assert_eq!(s.said_to(links[0]), [gives_up, activate.clone()]);
     assert_eq!(
         s.said_to(links[1]),
@@ -460,7 +459,7 @@ fn a_server_hears_that_a_session_acts_through_another_one() {
     assert_eq!(s.said_to(one), valid, "it stays");
     s.hears(two, returns);
     assert_eq!(s.said_to(two), valid);
-    assert_eq!(s.said_to(one), [Packet::HandOver(HandOver::Moved(session))]);
+    assert_eq!(s.said_to(one), [Packet::Transfer(Transfer::Moved(session))]);
 }
 
 #[test]
@@ -477,9 +476,9 @@ fn everybody_who_can_tell_is_asked_once_in_sync_limit_whose_data_is_right() {
     assert_eq!(s.said_to(links[0]), [], "that is under way");
     assert_eq!(s.said_to(links[1]), [], "it would not understand");
     s.run(SYNC_MS - 1);
-    assert_eq!(s.told("NobodyIsRight"), 0, "there may be answers yet");
+    assert_eq!(s.reported("NobodyIsRight"), 0, "there may be answers yet");
     s.run(SYNC_MS);
-    assert_eq!(s.told("NobodyIsRight"), 1);
+    assert_eq!(s.reported("NobodyIsRight"), 1);
     s.hears(links[0], differs.clone());
     s.said_to(links[0]);
     s.now_ms += SYNC_MS;

@@ -1,7 +1,7 @@
 //! What a learner does with leaders that send what comes rarely, and with observers of its own.
 
 use bytes::Bytes;
-use zk_core::{DiskOp, Input, LinkId, Trust};
+use zk_core::{DiskOp, HistoryState, Input, LinkId};
 use zk_wire::election::{ServerState, WireVote};
 use zk_wire::membership::Membership;
 use zk_wire::quorum::Packet;
@@ -14,7 +14,7 @@ use crate::scripted::{
     INIT_LIMIT, SYNC_LIMIT, Scripted, Setup, TICK_MS, entry, info, no_change, z,
 };
 
-/// A server that learns from the third, which has begun this epoch and has not said yet how it brings it level.
+/// A server that learns from the third, which has begun this epoch and has not said yet how it synchronizes it.
 fn learns(setup: Setup, epoch: u32) -> (Scripted, LinkId) {
     let mut s = setup.start();
     s.all_follow(3);
@@ -130,7 +130,7 @@ fn a_reconfiguration_in_the_history_says_whom_to_follow_without_an_election() {
     assert_eq!(s.dialed.len(), 1);
     says(&mut s, link, [Packet::UpToDate]);
     assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
-    assert_eq!(s.told("Phase { state: Looking"), 1, "at its start");
+    assert_eq!(s.reported("Phase { state: Looking"), 1, "at its start");
 }
 
 /// A server whose log has more than its leader wants it to keep, and whose disk has begun to cut it.
@@ -177,10 +177,10 @@ fn a_cut_that_fails_for_a_leader_that_is_gone_does_not_cost_the_next_one() {
 
 /// An empty disk looks like a lost one; what is written down is that it is rightly empty.
 #[test]
-fn who_lost_its_history_and_is_level_with_a_leader_that_has_none_writes_that_down_first() {
-    for (trust, writes) in [(Trust::Lost, true), (Trust::Whole, false)] {
+fn who_lost_its_history_and_is_in_sync_with_a_leader_that_has_none_writes_that_down_first() {
+    for (history_state, writes) in [(HistoryState::Lost, true), (HistoryState::Whole, false)] {
         let mut setup = Setup::new(1, THREE);
-        setup.trust = trust;
+        setup.history_state = history_state;
         let (mut s, link) = learns(setup, 1);
         says(&mut s, link, [Packet::Diff(Zxid::ZERO), new_leader(1)]);
         let written = |op: &DiskOp| matches!(op, DiskOp::InstallSnapshot(_));
@@ -188,7 +188,7 @@ fn who_lost_its_history_and_is_level_with_a_leader_that_has_none_writes_that_dow
         let epoch = s.done.iter().position(begun).unwrap();
         assert_eq!(s.done[..epoch].iter().any(written), writes);
         assert_eq!(s.said_to(link).last(), Some(&Packet::Ack(z(1, 0))));
-        assert_eq!(s.peer.status().history, Trust::Whole);
+        assert_eq!(s.peer.status().history, HistoryState::Whole);
     }
 }
 
@@ -206,7 +206,7 @@ fn serves(setup: Setup) -> (Scripted, LinkId) {
 }
 
 #[test]
-fn a_leader_that_may_not_know_of_leaving_is_not_told() {
+fn a_leader_that_may_not_know_of_leaving_is_not_informed() {
     let (mut s, link) = serves(Setup::new(1, THREE));
     s.give(Input::Leave);
     assert_eq!(s.said_to(link), []);

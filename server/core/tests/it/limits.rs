@@ -41,7 +41,7 @@ fn ask(c: &mut Cluster, conn: ConnId, xid: i32, request: Request) -> Vec<(i32, i
 }
 
 fn said(c: &Cluster, what: &str) -> usize {
-    c.story.iter().filter(|line| line.contains(what)).count()
+    c.trace.iter().filter(|line| line.contains(what)).count()
 }
 
 #[test]

@@ -1,10 +1,11 @@
-//! Stories of whole ensembles on a perfect network: who says what to whom, in order.
+//! Scenarios of whole ensembles on a perfect network: who says what to whom, in order.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod asks;
 mod cluster;
+mod containers;
 mod differing;
 mod elections;
 mod figures;
@@ -17,16 +18,15 @@ mod lags;
 mod leading;
 mod learning;
 mod limits;
-mod masters;
+mod observer_masters;
 mod pinned;
 mod read_only;
 mod reads;
 mod reconfig;
 mod recovered;
 mod refused;
+mod scenarios;
 mod scripted;
 mod sessions;
-mod stories;
-mod sweeps;
 mod traffic;
 mod under_way;

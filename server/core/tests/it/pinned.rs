@@ -1,6 +1,6 @@
-//! Stories that the simulator once found, each with its faults at the moments that matter.
+//! Scenarios that the simulator once found, each with its faults at the moments that matter.
 
-use zk_core::{Bugs, Input, Trust};
+use zk_core::{Bugs, HistoryState, Input};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
@@ -54,9 +54,9 @@ fn a_promise_of_one(voters: i64) {
 
     c.boot(one);
     c.run_slowly(200);
-    let story = c.story.join("\n");
+    let trace = c.trace.join("\n");
     let refused = format!("{one} closes: the leader's epoch 2 is older than the accepted epoch 3");
-    assert!(story.contains(&refused), "{story}");
+    assert!(trace.contains(&refused), "{trace}");
     assert!(!c.status(one).serving);
     c.run_slowly(LONG_MS);
     for sid in &all {
@@ -80,7 +80,7 @@ fn a_voter_of_five_that_promised_an_epoch_nobody_established_gets_its_vote_back(
 }
 
 /// Whether server 3 is about to be told by `from` that it leads.
-fn is_told_to_lead(c: &Cluster, from: i64) -> bool {
+fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
     let Some((
         3,
         Input::Notification {
@@ -127,9 +127,9 @@ fn elected_and_emptied(bugs: Bugs) -> Cluster {
     }
     c.wipe(3);
     c.boot(3);
-    assert_eq!(c.status(3).history, Trust::Lost);
+    assert_eq!(c.status(3).history, HistoryState::Lost);
     for from in [1, 2] {
-        c.run_until(|c| is_told_to_lead(c, from));
+        c.run_until(|c| learns_that_it_leads(c, from));
     }
     c.power_fails(&[2]);
     c.run(LONG_MS);
@@ -142,13 +142,16 @@ fn a_server_that_lost_its_history_when_it_was_elected_is_not_led_to_lead() {
     assert_eq!(c.leader(), None, "neither 1 nor 3 has what was written");
     c.start(2);
     c.run(LONG_MS);
-    assert_eq!((c.leader(), c.status(3).history), (Some(2), Trust::Whole));
+    assert_eq!(
+        (c.leader(), c.status(3).history),
+        (Some(2), HistoryState::Whole)
+    );
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, exists("/a", false));
     assert_eq!(c.headers(conn), [(1, 0)]);
 }
 
-/// What the story is about: with the mistake, what was acknowledged is lost.
+/// What the scenario is about: with the mistake, what was acknowledged is lost.
 #[cfg(feature = "bugs")]
 #[test]
 fn a_server_that_lost_its_history_and_leads_loses_what_was_acknowledged() {

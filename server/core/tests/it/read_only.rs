@@ -78,7 +78,7 @@ fn a_client_that_is_content_to_read_comes_back_with_its_session() {
 }
 
 #[test]
-fn whoever_may_hold_a_lock_is_not_told_that_its_session_lives() {
+fn whoever_may_hold_a_lock_never_hears_that_its_session_lives() {
     let mut c = three();
     let (owner, session) = c.connect(1, None);
     c.send(1, owner, 1, create("/lock", 1));

@@ -81,7 +81,7 @@ fn a_server_joins_as_a_follower_without_a_vote_and_gets_one() {
     let four = learners.iter().find(|l| l.sid == Sid(4)).unwrap();
     assert!(four.synced && !four.voter);
     assert_eq!(ask(&mut c, 1, change(Some(ADDED), None, -1)), 0);
-    assert!(c.story.contains(&"3 says COMMITANDACTIVATE 3".to_owned()));
+    assert!(c.trace.contains(&"3 says COMMITANDACTIVATE 3".to_owned()));
     let version = config(&c, 3).version;
     for sid in 1..=4 {
         assert_eq!(members(&c, sid), [1, 2, 3, 4]);
@@ -103,12 +103,12 @@ fn a_server_joins_as_a_follower_without_a_vote_and_gets_one() {
 #[test]
 fn the_leader_that_is_removed_names_its_successor_and_follows_it() {
     let mut c = three();
-    let before = c.story.len();
+    let before = c.trace.len();
     assert_eq!(ask(&mut c, 1, change(None, Some("3"), -1)), 0);
     c.run(1000);
-    let story = c.story[before..].join("\n");
-    assert!(story.contains("3 says COMMITANDACTIVATE 1"), "{story}");
-    assert!(!story.contains("Looking"), "no election: {story}");
+    let trace = c.trace[before..].join("\n");
+    assert!(trace.contains("3 says COMMITANDACTIVATE 1"), "{trace}");
+    assert!(!trace.contains("Looking"), "no election: {trace}");
     assert_eq!(c.leader(), Some(1));
     assert_eq!(c.status(3).state, ServerState::Following);
     assert_eq!((members(&c, 3), members(&c, 1)), (vec![1, 2], vec![1, 2]));
@@ -131,15 +131,15 @@ fn removed_just_now() -> (Cluster, (ConnId, ConnectResponse), ConnId) {
 #[test]
 fn clients_with_writes_under_way_do_not_notice_that_the_leader_is_removed() {
     let (mut c, (conn, _), admin) = removed_just_now();
-    let before = c.story.len();
+    let before = c.trace.len();
     c.send_all(2, conn, [(1, create("/a", 0)), (2, exists("/a", false))]);
     assert_eq!(c.leader(), Some(1));
-    let story = c.story[before..].join("\n");
+    let trace = c.trace[before..].join("\n");
     let (asked, ended) = (
-        story.find("2 says REQUEST"),
-        story.find("the members changed"),
+        trace.find("2 says REQUEST"),
+        trace.find("the members changed"),
     );
-    assert!(asked.is_some() && asked < ended, "under way: {story}");
+    assert!(asked.is_some() && asked < ended, "under way: {trace}");
     c.run(100);
     assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
     assert_eq!(c.headers(admin), [(1, 0)]);
@@ -148,16 +148,16 @@ fn clients_with_writes_under_way_do_not_notice_that_the_leader_is_removed() {
 #[test]
 fn a_leader_that_is_removed_takes_no_client_any_more() {
     let (mut c, (_, session), _) = removed_just_now();
-    let before = c.story.len();
+    let before = c.trace.len();
     let (conn, welcome) = c.connect(3, Some(&session));
     assert_eq!(welcome.session, session.session);
     c.run(100);
     c.send(3, conn, 1, create("/a", 0));
     assert_eq!(c.headers(conn), [(1, 0)]);
-    let story = c.story[before..].join("\n");
+    let trace = c.trace[before..].join("\n");
     assert!(
-        story.contains("3 says Revalidate"),
-        "asks the next leader: {story}"
+        trace.contains("3 says Revalidate"),
+        "asks the next leader: {trace}"
     );
 }
 
@@ -189,7 +189,7 @@ fn an_observer_that_gets_a_vote_keeps_the_clients_whose_writes_are_under_way() {
     let (admin, _) = c.connect(1, None);
     let promotes = (1, change(Some(ADDED), None, -1));
     c.send_until(1, admin, promotes, "3 says COMMITANDACTIVATE");
-    let before = c.story.len();
+    let before = c.trace.len();
     c.send_all(
         4,
         conn,
@@ -198,14 +198,14 @@ fn an_observer_that_gets_a_vote_keeps_the_clients_whose_writes_are_under_way() {
             (2, exists("/under-way", false)),
         ],
     );
-    let story = c.story[before..].join("\n");
+    let trace = c.trace[before..].join("\n");
     let (asked, turned) = (
-        story.find("4 says REQUEST"),
-        story.find("the members changed"),
+        trace.find("4 says REQUEST"),
+        trace.find("the members changed"),
     );
     assert!(
         asked.is_some() && asked < turned,
-        "the write was under way: {story}"
+        "the write was under way: {trace}"
     );
     c.run(3000);
     assert_eq!(c.status(4).state, ServerState::Following);
@@ -296,7 +296,7 @@ fn a_whole_config_needs_its_quorum_connected() {
 }
 
 #[test]
-fn the_first_leader_names_the_config_if_it_is_told_to() {
+fn the_first_leader_names_the_config_if_configured_to() {
     let mut c = Cluster::new(&lines(&[1, 2, 3]));
     c.reconfig.first_version = true;
     for sid in [1, 2, 3] {
@@ -340,13 +340,13 @@ fn writes_at_a_leader_that_was_removed_are_proposed_by_the_next() {
     let (admin, _) = c.connect(1, None);
     let removes = (1, change(None, Some("3"), -1));
     c.send_until(1, admin, removes, "3 says COMMITANDACTIVATE");
-    let before = c.story.len();
+    let before = c.trace.len();
     c.send(3, client, 1, create("/a", 0));
     c.run(1000);
     assert_eq!(c.headers(client), [(1, 0)]);
-    let story = c.story[before..].join("\n");
-    let by = |sid: i64| story.contains(&format!("{sid} says PROPOSAL"));
-    assert!(by(1) && !by(3), "{story}");
+    let trace = c.trace[before..].join("\n");
+    let by = |sid: i64| trace.contains(&format!("{sid} says PROPOSAL"));
+    assert!(by(1) && !by(3), "{trace}");
 }
 
 #[test]
@@ -354,8 +354,8 @@ fn who_joins_in_the_middle_of_a_change_takes_the_new_config_when_it_is_committed
     let mut c = three();
     c.kill(1);
     let (admin, _) = c.connect(3, None);
-    let before = c.story.len();
-    let says = |c: &Cluster, what: &str| c.story[before..].iter().any(|line| line == what);
+    let before = c.trace.len();
+    let says = |c: &Cluster, what: &str| c.trace[before..].iter().any(|line| line == what);
     c.boot(1);
     c.run_until(|c| says(c, "1 is Following, discovery, leader 3"));
     // The change waits for a second acknowledgement.

@@ -45,7 +45,7 @@ fn a_session_that_is_asked_for_by_a_request_is_an_error_and_no_transaction() {
     }
 }
 
-/// One that there is not, and that by which the sweep deletes containers.
+/// One that there is not, and that by which the container manager deletes containers.
 #[test]
 fn an_operation_that_no_client_has_is_refused_in_its_turn_and_ends_the_connection() {
     const NONE: &[u8] = b"\0\0\0\x02\0\0\0\x0a";

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use zk_core::db::Entry;
 use zk_core::{
-    ClientFrame, ConnId, DiskOp, DiskSeq, Input, LinkId, Mono, NONCE_LEN, Now, Output, Outputs,
-    Peer, PeerConfig, PeerEvent, RecoveryBuilder, Trust,
+    ClientFrame, ConnId, DiskOp, DiskSeq, HistoryState, Input, LinkId, Mono, NONCE_LEN, Now,
+    Output, Outputs, Peer, PeerConfig, PeerEvent, RecoveryBuilder,
 };
 use zk_wire::client::{ConnectRequest, ReplyHeader, Request};
 use zk_wire::election::{Notification, ServerState, WireVote};
@@ -57,15 +57,15 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         accepted_epoch: Epoch(0),
         sid: Sid(sid),
         config_version: 0,
-        hands_over: true,
+        supports_transfer: true,
         heartbeats: false,
     }
 }
 
-/// One that does not know how the lead is passed on.
+/// One that does not know how the leadership is transferred.
 pub(crate) fn older(sid: i64) -> LearnerInfo {
     LearnerInfo {
-        hands_over: false,
+        supports_transfer: false,
         ..info(sid)
     }
 }
@@ -74,7 +74,7 @@ pub(crate) fn older(sid: i64) -> LearnerInfo {
 pub(crate) struct Setup {
     pub(crate) config: PeerConfig,
     pub(crate) log: Vec<Zxid>,
-    pub(crate) trust: Trust,
+    pub(crate) history_state: HistoryState,
 }
 
 impl Setup {
@@ -89,7 +89,7 @@ impl Setup {
         Self {
             config,
             log: Vec::new(),
-            trust: Trust::Whole,
+            history_state: HistoryState::Whole,
         }
     }
 
@@ -101,7 +101,7 @@ impl Setup {
             builder.txn(txn, raw).unwrap();
         }
         let mut recovery = builder.finish(epoch, epoch);
-        recovery.trust = self.trust;
+        recovery.history_state = self.history_state;
         let voters = self.config.membership.iter().flat_map(Membership::voters);
         let me = self.config.sid;
         let mut s = Scripted {
@@ -266,7 +266,7 @@ impl Scripted {
     }
 
     /// How often something was told whose text begins so.
-    pub(crate) fn told(&self, what: &str) -> usize {
+    pub(crate) fn reported(&self, what: &str) -> usize {
         let events = self.events.iter().map(|event| format!("{event:?}"));
         events.filter(|event| event.starts_with(what)).count()
     }

@@ -281,10 +281,10 @@ fn a_write_behind_the_end_of_its_session_is_not_taken_for_that_of_a_local_one() 
     c.send(1, old, 1, create("/e", 1));
     let (new, _) = c.connect(2, Some(&session));
     c.send_until(2, new, (1, Request::CloseSession), "3 says Commit(");
-    let before = c.story.len();
+    let before = c.trace.len();
     c.send(1, old, 2, create("/late", 0));
-    let story = c.story[before..].join("\n");
-    assert!(story.contains("1 says REQUEST"), "{story}");
+    let trace = c.trace[before..].join("\n");
+    assert!(trace.contains("1 says REQUEST"), "{trace}");
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, exists("/late"));
     assert_eq!(c.headers(conn), [(1, -101)]);

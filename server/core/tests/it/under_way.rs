@@ -1,4 +1,4 @@
-//! What a leader has under way: what becomes of it when it loses the lead, and what its figures say of it.
+//! What a leader has under way: what becomes of it when it loses the leadership, and what its figures say of it.
 
 use zk_core::Mono;
 use zk_core::report::SessionReport;
@@ -67,7 +67,7 @@ fn a_server_alone_begins_a_new_epoch_when_the_zxids_of_one_are_used_up() {
     s.asks(client, 1, create("/a", 0));
     assert_eq!(s.answers(client), [(1, 0)]);
     assert_eq!(s.peer.status().zxid_applied, z(2, 2));
-    assert_eq!(s.told("RoleLost"), 0);
+    assert_eq!(s.reported("RoleLost"), 0);
 }
 
 fn learner(s: &Scripted, sid: i64) -> LearnerStatus {
@@ -191,7 +191,7 @@ fn a_new_epoch_begins_with_the_transaction_that_was_set_for_it() {
     for (counter, over) in [(1, 0), (2, 0), (3, 1)] {
         s.ack(&links);
         assert_eq!(s.peer.status().zxid_applied, z(1, counter));
-        assert_eq!(s.told("HandedOver { to: Sid(3) }"), over, "{counter}");
+        assert_eq!(s.reported("HandedOver { to: Sid(3) }"), over, "{counter}");
         s.asks(client, 1, create("/a", 0));
     }
 }

@@ -259,7 +259,7 @@ fn reply(data: &[u8]) {
                 assert!(header_again.is_ok(), "a header that was written is read");
                 let once = Response::decode(*op, &mut again);
                 // Java spells what is above U+FFFF in a way that it does not read itself: such text
-                // changes when it is passed on, and only then (client.md, texts).
+                // changes when it is passed on, and only then.
                 if frame.iter().all(|byte| *byte < FOUR_BYTES) {
                     assert_eq!(once, Ok(response));
                 } else {

@@ -151,7 +151,7 @@ fn plain_config() -> PeerConfig {
         kinds: NodeKinds::default(),
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
-        hand_over: true,
+        transfer: true,
         hold: zk_core::HoldSettings::default(),
         // Little, so that it is reached.
         limits: zk_core::config::ClientLimits {

@@ -22,9 +22,9 @@ pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response 
 }
 
 /// The answer to a request that is meant for another instance of this server; `None` if it is not.
-pub(super) fn restarted(monitor: &Monitor, life: Option<&str>) -> Option<Response> {
+pub(super) fn restarted(monitor: &Monitor, instance_id: Option<&str>) -> Option<Response> {
     let why = "this server has restarted since its status was read; read the status again";
-    let is_other = life.is_some_and(|life| life != monitor.life);
+    let is_other = instance_id.is_some_and(|instance_id| instance_id != monitor.instance_id);
     is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 

@@ -24,7 +24,8 @@ const DURABLE_MAX: Duration = Duration::from_secs(10);
 #[serde(rename_all = "camelCase")]
 pub(super) struct Asked {
     ensemble_id: Option<String>,
-    life: Option<String>,
+    #[serde(rename = "life")]
+    instance_id: Option<String>,
     #[serde(default)]
     restored: bool,
 }
@@ -40,7 +41,7 @@ pub(super) async fn post(
     State(monitor): State<Arc<Monitor>>,
     Query(asked): Query<Asked>,
 ) -> Response {
-    let (life, wants_restored) = (asked.life, asked.restored);
+    let (instance_id, wants_restored) = (asked.instance_id, asked.restored);
     let Some(asked) = asked.ensemble_id else {
         let why =
             "the ensemble is missing: add ?ensembleId= with the quorate.ensembleId of zoo.cfg";
@@ -51,7 +52,7 @@ pub(super) async fn post(
         return failure(StatusCode::CONFLICT, why);
     }
     // The directory that was seen empty may be gone with the process that had it.
-    if let Some(refusal) = restarted(&monitor, life.as_deref()) {
+    if let Some(refusal) = restarted(&monitor, instance_id.as_deref()) {
         return refusal;
     }
     match (wants_restored, monitor.restored()) {

@@ -10,9 +10,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 
 use super::access::{self, Identities};
+use super::audit;
 use super::failure::Refusal;
 use super::sites::{self, Names};
-use super::told;
 use super::way::Way;
 use crate::monitor::Monitor;
 
@@ -60,7 +60,7 @@ pub(super) async fn pass(
     next: Next,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
-    let login = told::login(&parts.headers);
+    let login = audit::login(&parts.headers);
     let response = match guard.admit(from, &parts).await {
         Ok(identities) => {
             parts.extensions.insert(identities);
@@ -68,8 +68,8 @@ pub(super) async fn pass(
         }
         Err(refusal) => guard.way.refused(refusal),
     };
-    let audit = &guard.monitor.tellers.audit;
-    told::tell(audit, from, login, guard.way.told, response.status());
+    let audit = &guard.monitor.telemetry.audit;
+    audit::tell(audit, from, login, guard.way.reported, response.status());
     response
 }
 

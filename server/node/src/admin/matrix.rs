@@ -31,7 +31,7 @@ use crate::messages::PeerMessage;
 use crate::monitor::Monitor;
 use crate::peer_config::peer_config;
 use crate::query::Queries;
-use crate::tellers::Tellers;
+use crate::telemetry::Telemetry;
 
 /// Bound of every wait; reached only by a failure.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -73,9 +73,9 @@ impl Server {
         let clock = Clock::start();
         let storage = disk::lock(&settings).unwrap();
         let runtime = Handle::current();
-        let tellers = Tellers::start(&settings, None, Log::unread(), clock, &runtime).unwrap();
+        let telemetry = Telemetry::start(&settings, None, Log::unread(), clock, &runtime).unwrap();
         let (queries, asked) = Queries::channel();
-        let monitor = Arc::new(Monitor::new(clock, settings, queries, tellers));
+        let monitor = Arc::new(Monitor::new(clock, settings, queries, telemetry));
         let settings = &monitor.settings;
         let opened = disk::read(storage, settings, clock, &monitor.reading).unwrap();
         let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());

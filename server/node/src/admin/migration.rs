@@ -16,7 +16,8 @@ use crate::migration::{self, Action, Refused};
 #[derive(Debug, Deserialize)]
 pub(super) struct Asked {
     action: Action,
-    life: Option<String>,
+    #[serde(rename = "life")]
+    instance_id: Option<String>,
     #[serde(default)]
     generation: u32,
 }
@@ -32,7 +33,7 @@ pub(super) async fn post(
     State(port): State<Arc<ClientPort>>,
     Query(asked): Query<Asked>,
 ) -> Response {
-    if let Some(refusal) = restarted(&port.monitor, asked.life.as_deref()) {
+    if let Some(refusal) = restarted(&port.monitor, asked.instance_id.as_deref()) {
         return refusal;
     }
     // A task of its own: a client that leaves must not end it between the write to disk and the restart.

@@ -8,7 +8,7 @@ mod members;
 mod names;
 mod overview;
 mod stream;
-mod talkers;
+mod top_clients;
 mod znodes;
 
 use std::sync::Arc;

@@ -210,7 +210,7 @@ pub static WAYS: &[Way] = &[
         "replaces the whole tree",
     )
     .posted()
-    .told("restore"),
+    .reported("restore"),
     Way::command(
         "/ruok",
         &[],
@@ -235,7 +235,7 @@ pub static WAYS: &[Way] = &[
         Who::NAMED,
         "a snapshot of the whole tree",
     )
-    .told("snapshot"),
+    .reported("snapshot"),
     Way::command(
         "/stat_reset",
         &["/srst"],
@@ -375,14 +375,14 @@ mod tests {
     }
 
     #[test]
-    fn what_changes_something_is_told_and_not_for_everybody() {
+    fn what_changes_something_is_reported_and_not_for_everybody() {
         for way in WAYS.iter().filter(|way| way.method == "POST") {
             assert!(!way.who.nobody.holds(false, PageLogin::Optional), "{way:?}");
             assert!(
                 !way.who.somebody.holds(false, PageLogin::Optional),
                 "{way:?}"
             );
-            assert!(way.told.is_some(), "{way:?}");
+            assert!(way.reported.is_some(), "{way:?}");
         }
         assert!(commands().is_sorted());
     }

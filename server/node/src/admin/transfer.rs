@@ -1,6 +1,6 @@
-//! `POST /v1/leader/transfer`: passes on the lead.
+//! `POST /v1/leader/transfer`: transfers the leadership.
 //!
-//! Query: `target`, a server id; `deadlineMs`, after which the leader keeps the lead.
+//! Query: `target`, a server id; `deadlineMs`, after which the leader keeps the leadership.
 
 use std::sync::Arc;
 use std::time::Duration;

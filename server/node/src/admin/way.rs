@@ -32,7 +32,7 @@ pub struct Way {
     /// What it is for.
     pub what: &'static str,
     /// What the audit log calls it, where it does more than look.
-    pub(super) told: Option<&'static str>,
+    pub(super) reported: Option<&'static str>,
     /// How it is called.
     pub(super) called: Called,
     /// Whether it has something to tell before the data directory is read.
@@ -76,7 +76,7 @@ impl Way {
             path,
             who,
             what,
-            told: None,
+            reported: None,
             called: Called::OwnName,
             early: false,
             answer: Answer::Page(answer),
@@ -86,13 +86,13 @@ impl Way {
     pub(super) const fn post(
         path: &'static str,
         who: Who,
-        told: &'static str,
+        reported: &'static str,
         what: &'static str,
         answer: fn(&Shared) -> MethodRouter,
     ) -> Self {
         Self {
             method: "POST",
-            told: Some(told),
+            reported: Some(reported),
             ..Self::get(path, who, what, answer)
         }
     }
@@ -108,7 +108,7 @@ impl Way {
             path,
             who,
             what,
-            told: None,
+            reported: None,
             called: Called::OwnName,
             early: false,
             answer: Answer::Command(others),
@@ -133,9 +133,9 @@ impl Way {
         }
     }
 
-    pub(super) const fn told(self, operation: &'static str) -> Self {
+    pub(super) const fn reported(self, operation: &'static str) -> Self {
         Self {
-            told: Some(operation),
+            reported: Some(operation),
             ..self
         }
     }

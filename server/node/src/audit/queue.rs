@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_lost_and_told() {
+    fn what_does_not_fit_is_lost_and_reported() {
         let queue = Queue::default();
         for at in 0..=ENTRIES_MAX {
             queue.put(i64::try_from(at).unwrap(), entry());

@@ -48,9 +48,9 @@ pub(super) fn spawn(
 /// The lines of a batch, each with its end.
 fn lines(batch: &Batch, user: &str, format: LogFormat) -> Vec<String> {
     let mut out = Vec::with_capacity(batch.entries.len() + 1);
-    let told = batch.entries.front().map_or(0, |(at_ms, _)| *at_ms);
+    let reported = batch.entries.front().map_or(0, |(at_ms, _)| *at_ms);
     if batch.lost > 0 {
-        out.push(print(told, &line::lost(user, batch.lost), format));
+        out.push(print(reported, &line::lost(user, batch.lost), format));
     }
     for (at_ms, entry) in &batch.entries {
         let lines = line::lines(entry, user);

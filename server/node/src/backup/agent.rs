@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 use zk_storage::{Fs, StdFs, StorageError};
 
-use super::page::{self, Request, Told};
+use super::page::{self, AgentState, Request};
 use super::server::Asked;
 use super::{Failure, arguments, keys, open, print};
 use crate::nonce;
@@ -74,7 +74,7 @@ pub struct RunArguments {
 /// The work of one process.
 struct Agent {
     asked: Asked,
-    told: Arc<Told>,
+    reported: Arc<AgentState>,
     store: Store,
     keys: Option<Arc<Keys>>,
     server: Server,
@@ -98,11 +98,11 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
             source,
         })?;
     let _lock = lock(&data_dir)?;
-    let told = Arc::new(Told::new(store.url()));
+    let reported = Arc::new(AgentState::new(store.url()));
     let (requests, asked) = mpsc::channel(REQUESTS_MAX);
     if let Some(at) = arguments.listen {
         let listener = TcpListener::bind(at).await?;
-        tokio::spawn(page::serve(listener, told.clone(), requests.clone()));
+        tokio::spawn(page::serve(listener, reported.clone(), requests.clone()));
     }
     let host = rustix::system::uname();
     let agent = Agent {
@@ -110,7 +110,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
             (Some(admin), _) => Asked::Admin(admin),
             (None, server) => Asked::Client(server.unwrap_or_default()),
         },
-        told,
+        reported,
         store,
         keys,
         server: Server {
@@ -172,7 +172,7 @@ impl Agent {
         };
         let outcome = archive.pass(&pass).await;
         let is_complete = matches!(outcome, Ok(true));
-        self.told.has(archive.catalog(), is_complete);
+        self.reported.has(archive.catalog(), is_complete);
         Ok(outcome?)
     }
 
@@ -185,7 +185,7 @@ impl Agent {
         };
         self.has_begun |= error.is_none();
         let error = error.or_else(|| self.unproven.clone());
-        if self.told.fails(error.clone()) {
+        if self.reported.fails(error.clone()) {
             match error {
                 Some(error) => warn!("{error}; trying again"),
                 None => info!("{} is up to date", self.store.url()),
@@ -289,7 +289,7 @@ impl Agent {
             }
         }
         if let Some(archive) = &self.archive {
-            self.told.has(archive.catalog(), false);
+            self.reported.has(archive.catalog(), false);
         }
     }
 

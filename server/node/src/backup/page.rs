@@ -33,7 +33,7 @@ pub struct BackupPage {
     pub snapshot_at: Option<Timestamp>,
     /// Up to where the backup was last read back and found right.
     pub proven_zxid: Option<String>,
-    /// When.
+    /// When it was restored and compared.
     pub proven_at: Option<Timestamp>,
     /// What does not work at the moment.
     pub error: Option<String>,
@@ -41,7 +41,7 @@ pub struct BackupPage {
 
 /// The state of the agent, for whoever asks.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct AgentState {
     page: Mutex<BackupPage>,
     /// When nothing was missing last; since the start, when it was never so.
     complete: Mutex<Instant>,
@@ -51,7 +51,7 @@ pub(super) struct Told {
 /// Somebody wants all that is committed now to be uploaded.
 pub(super) type Request = oneshot::Sender<()>;
 
-impl Told {
+impl AgentState {
     pub(super) fn new(url: &str) -> Self {
         Self {
             page: Mutex::new(BackupPage {
@@ -163,17 +163,21 @@ fn lock<T>(of: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 #[derive(Clone)]
 struct Shared {
-    told: Arc<Told>,
+    reported: Arc<AgentState>,
     requests: mpsc::Sender<Request>,
 }
 
 /// Answers until the process ends.
-pub(super) async fn serve(listener: TcpListener, told: Arc<Told>, requests: mpsc::Sender<Request>) {
+pub(super) async fn serve(
+    listener: TcpListener,
+    reported: Arc<AgentState>,
+    requests: mpsc::Sender<Request>,
+) {
     let app = Router::new()
         .route("/livez", get(|| async { "ok" }))
         .route("/metrics", get(metrics))
         .route("/v1/backup", get(show).post(upload))
-        .with_state(Shared { told, requests });
+        .with_state(Shared { reported, requests });
     if let Err(e) = axum::serve(listener, app).await {
         error!("the HTTP port of the agent: {e}");
     }
@@ -181,11 +185,11 @@ pub(super) async fn serve(listener: TcpListener, told: Arc<Told>, requests: mpsc
 
 async fn metrics(State(shared): State<Shared>) -> Response {
     let kind = "text/plain; version=0.0.4; charset=utf-8";
-    ([(header::CONTENT_TYPE, kind)], shared.told.metrics()).into_response()
+    ([(header::CONTENT_TYPE, kind)], shared.reported.metrics()).into_response()
 }
 
 async fn show(State(shared): State<Shared>) -> Json<BackupPage> {
-    Json(shared.told.page())
+    Json(shared.reported.page())
 }
 
 async fn upload(State(shared): State<Shared>) -> Response {
@@ -193,7 +197,7 @@ async fn upload(State(shared): State<Shared>) -> Response {
     if shared.requests.send(done).await.is_err() || wait.await.is_err() {
         return (StatusCode::SERVICE_UNAVAILABLE, "the agent is stopping").into_response();
     }
-    Json(shared.told.page()).into_response()
+    Json(shared.reported.page()).into_response()
 }
 
 #[cfg(test)]
@@ -202,10 +206,10 @@ mod tests {
 
     #[test]
     fn an_error_is_news_once() {
-        let told = Told::new("file:///b");
-        assert!(told.fails(Some("away".into())));
-        assert!(!told.fails(Some("away".into())));
-        let text = told.metrics();
+        let reported = AgentState::new("file:///b");
+        assert!(reported.fails(Some("away".into())));
+        assert!(!reported.fails(Some("away".into())));
+        let text = reported.metrics();
         for line in [
             "zk_backup_behind_seconds 0\n",
             "zk_backup_failing 1\n",
@@ -213,8 +217,11 @@ mod tests {
         ] {
             assert!(text.contains(line), "{text}");
         }
-        told.has(&Catalog::default(), true);
-        assert!(told.fails(None));
-        assert_eq!((told.page().behind_seconds, told.page().error), (0, None));
+        reported.has(&Catalog::default(), true);
+        assert!(reported.fails(None));
+        assert_eq!(
+            (reported.page().behind_seconds, reported.page().error),
+            (0, None)
+        );
     }
 }

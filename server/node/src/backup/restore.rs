@@ -72,7 +72,7 @@ pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
         .ok_or_else(|| std::io::Error::other("give --to or --path"))?;
     if !arguments.bootstrap {
         let restored = restore(&arguments, &to).await?;
-        print(&told(&restored, &to));
+        print(&reported(&restored, &to));
         return Ok(());
     }
     if let Some(why) = needless(arguments.pod_name.as_deref(), &to)? {
@@ -82,7 +82,7 @@ pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
     let part = restored::begin(&to)?;
     let done = restore(&arguments, &part).await?;
     restored::publish(&to)?;
-    print(&told(&done, &restored::path(&to)));
+    print(&reported(&done, &restored::path(&to)));
     Ok(())
 }
 
@@ -142,7 +142,7 @@ fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
     Ok(Origin::Server(path.clone(), logs.unwrap_or(path)))
 }
 
-fn told(restored: &Restored, to: &Path) -> String {
+fn reported(restored: &Restored, to: &Path) -> String {
     let Restored {
         through,
         at,

@@ -44,7 +44,7 @@ impl Failure {
     }
 
     /// Because of something that was printed already.
-    pub fn told() -> Self {
+    pub fn reported() -> Self {
         Self::new("")
     }
 

@@ -257,7 +257,7 @@ impl Shell {
         if self.exit_code == 0 {
             Ok(())
         } else {
-            Err(Failure::told())
+            Err(Failure::reported())
         }
     }
 }

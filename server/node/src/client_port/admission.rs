@@ -36,8 +36,8 @@ pub(super) async fn admit<R: AsyncRead + Unpin>(
     let (clock, metrics) = (monitor.clock, &monitor.metrics);
     let rules = &monitor.settings.limits.requests;
     let came = clock.elapsed();
-    client.gate.admit(came, large, &metrics.limits).await;
-    if !client.gate.is_throttled() {
+    client.throttle.admit(came, large, &metrics.limits).await;
+    if !client.throttle.is_throttled() {
         return Ok(Passed::InTime);
     }
     metrics.request_throttle_wait_count.inc();
@@ -47,7 +47,7 @@ pub(super) async fn admit<R: AsyncRead + Unpin>(
         .session_timeout
         .saturating_sub(began.saturating_sub(came));
     let stale = tokio::select! {
-        () = client.gate.pass_throttle() => None,
+        () = client.throttle.pass_throttle() => None,
         why = frames.gone(), if rules.drop_stale && rules.stale_by_connection => Some(why),
         () = sleep(too_old), if rules.drop_stale && rules.stale_by_latency => {
             let why = "a request waited longer than the session timeout (request_stale_latency_check)";

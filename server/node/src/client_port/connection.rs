@@ -16,11 +16,11 @@ use crate::client_port::admission::{Passed, admit, late};
 use crate::client_port::ending::{Ending, other_protocol};
 use crate::client_port::four_letter::{self, Asker, SET_TRACE_MASK, TELNET_CLOSE};
 use crate::client_port::frames::{Frame, Frames};
-use crate::client_port::gate::Gate;
 use crate::client_port::greeting::{Greeted, Speaks, greet};
 use crate::client_port::large::Large;
 use crate::client_port::listener::ClientPort;
 use crate::client_port::places::Place;
+use crate::client_port::request_throttle::RequestThrottle;
 use crate::client_port::stats::ConnStats;
 use crate::kerberos::Exchange;
 use crate::metrics::{Counter, Limit};
@@ -40,7 +40,7 @@ pub struct Client {
     /// What is to be written.
     pub outbox: Outbox,
     /// Requests under way.
-    pub gate: Gate,
+    pub throttle: RequestThrottle,
     /// Remote address.
     pub address: SocketAddr,
     /// What the transport proved beside the address.
@@ -73,7 +73,7 @@ pub enum ClientMessage {
     Frame {
         /// Whose.
         conn: ConnId,
-        /// What.
+        /// The decoded frame.
         frame: ClientFrame,
         /// When, since the start of the process.
         sent: Duration,
@@ -132,7 +132,7 @@ pub(super) async fn serve(
     }
 }
 
-/// Serves a client within the process as if `identities` were proven, and whatever the pace of new
+/// Serves a client within the process as if `identities` were proven, and whatever the throttle of new
 /// connections; returns why it ended.
 pub(super) async fn serve_within(
     port: &Arc<ClientPort>,
@@ -159,7 +159,7 @@ struct Who {
     identities: Vec<Id>,
     /// When its first frame must be there.
     deadline: Instant,
-    /// What it takes of the limits of a listener; `None`: neither those nor the pace of new connections are for
+    /// What it takes of the limits of a listener; `None`: neither those nor the throttle of new connections are for
     /// it.
     place: Option<Place>,
 }
@@ -194,7 +194,7 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     let conn = port.next_conn();
     let client = Arc::new(Client {
         outbox: Outbox::counted(OUTBOX_MAX_BYTES, port.monitor.unread.clone()),
-        gate: Gate::new(port.room.clone()),
+        throttle: RequestThrottle::new(port.room.clone()),
         address: who.address,
         identities: who.identities,
         session_timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
@@ -370,7 +370,7 @@ async fn read_frames<R: AsyncRead + Unpin>(
         note_received(port, client);
         let monitor = &port.monitor;
         let mut traced = monitor
-            .tellers
+            .telemetry
             .traces
             .choose(|| Traced::new(&request, monitor.clock.elapsed()));
         match admit(&mut frames, client, frame.large).await {

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_speaks_something_else_is_told_what() {
+    fn who_speaks_something_else_learns_what() {
         for (head, expected) in [
             (*b"GET ", Some("\"GET \"")),
             (*b"helo", Some("\"helo\"")),

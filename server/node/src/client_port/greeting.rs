@@ -85,7 +85,7 @@ pub(super) async fn greet(
             let subject = accepted.identities.first();
             if let Some(subject) = subject.and_then(|id| id.id.as_deref()) {
                 port.monitor
-                    .tellers
+                    .telemetry
                     .audit
                     .certificate(address.ip(), Some(subject));
             }
@@ -93,7 +93,7 @@ pub(super) async fn greet(
         }
         Err(refusal) => {
             if matches!(refusal, Refusal::Unknown(_)) {
-                port.monitor.tellers.audit.certificate(address.ip(), None);
+                port.monitor.telemetry.audit.certificate(address.ip(), None);
             }
             let line = format_args!("TLS client {address} refused: {refusal}");
             REFUSED.warn(Some(address.ip()), line);

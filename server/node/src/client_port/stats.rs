@@ -19,7 +19,7 @@ pub struct ConnStats {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Each request without an answer, oldest first; as many as the gate lets in.
+    /// Each request without an answer, oldest first; as many as the throttle lets in.
     asked: VecDeque<Asked>,
     session: Option<(i64, i32)>,
     last: Last,

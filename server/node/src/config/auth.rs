@@ -248,8 +248,8 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
         return Err(r.bad(ENABLE, why));
     };
     let accepting = match &found.kerberos {
-        Some(told) => {
-            let service = kerberos::service(r, told).map_err(wrong)?;
+        Some(reported) => {
+            let service = kerberos::service(r, reported).map_err(wrong)?;
             Accepting::Kerberos(Arc::new(service))
         }
         None => Accepting::DigestMd5(found.users),
@@ -259,8 +259,8 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
     let found = jaas::section(&text, section).map_err(wrong)?;
     let found = found.unwrap_or_default();
     let dialing = match (&found.kerberos, found.login) {
-        (Some(told), _) if learner => {
-            let learner = kerberos::learner(r, told).map_err(wrong)?;
+        (Some(reported), _) if learner => {
+            let learner = kerberos::learner(r, reported).map_err(wrong)?;
             Some(Dialing::Kerberos(Arc::new(learner)))
         }
         (_, Some((name, password))) => Some(Dialing::DigestMd5(name, password)),
@@ -336,7 +336,7 @@ pub(super) fn read_kerberos(r: &Reader) -> Result<Option<Arc<ClientKerberos>>, C
     let Some((path, Some(section))) = of_clients(r)? else {
         return Ok(None);
     };
-    let told = section.kerberos.as_ref();
-    let found = told.map(|told| kerberos::clients(r, &path, told));
+    let reported = section.kerberos.as_ref();
+    let found = reported.map(|reported| kerberos::clients(r, &path, reported));
     Ok(found.transpose()?.map(Arc::new))
 }

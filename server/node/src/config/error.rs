@@ -10,7 +10,7 @@ pub enum ConfigError {
     /// A file cannot be read or written.
     #[error("{}: {op}: {source}; check the path, its permissions and the disk", path.display())]
     Io {
-        /// Which.
+        /// Path of the file or directory.
         path: PathBuf,
         /// What was tried.
         op: &'static str,
@@ -58,7 +58,7 @@ pub enum ConfigError {
     MissingKey {
         /// The file.
         path: PathBuf,
-        /// Which.
+        /// Name of the setting.
         key: &'static str,
         /// What to write.
         remedy: &'static str,

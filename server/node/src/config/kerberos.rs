@@ -65,25 +65,25 @@ impl ServiceKerberos {
 }
 
 /// What a login module says about this server.
-pub(super) fn service(r: &Reader, told: &Krb5) -> Result<ServiceKerberos, JaasError> {
+pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, JaasError> {
     let bad = |why: String| JaasError {
-        line: told.line,
+        line: reported.line,
         why,
     };
     let missing = |what: &str| bad(format!("Krb5LoginModule has no {what}"));
-    if !told.uses_keytab {
+    if !reported.uses_keytab {
         return Err(missing(
             "useKeyTab=true; a server cannot type in a password",
         ));
     }
-    let keytab = told
+    let keytab = reported
         .keytab
         .as_deref()
         .map(|path| path.strip_prefix("FILE:").unwrap_or(path));
     let keytab = keytab.filter(|path| !path.is_empty());
     let keytab = keytab.ok_or_else(|| missing("keyTab=\"/path/of/zookeeper.keytab\""))?;
     let example = "principal=\"zookeeper/host.example.com@EXAMPLE.COM\"";
-    let mut principal = told.principal.clone().ok_or_else(|| missing(example))?;
+    let mut principal = reported.principal.clone().ok_or_else(|| missing(example))?;
     if !principal.contains('@') {
         let conf = Krb5Conf::read(r).map_err(bad)?;
         let realm = conf.default_realm.ok_or_else(|| {
@@ -104,9 +104,13 @@ pub(super) fn service(r: &Reader, told: &Krb5) -> Result<ServiceKerberos, JaasEr
 }
 
 /// How clients log in; `path` is that of the JAAS file.
-pub(super) fn clients(r: &Reader, path: &Path, told: &Krb5) -> Result<ClientKerberos, ConfigError> {
+pub(super) fn clients(
+    r: &Reader,
+    path: &Path,
+    reported: &Krb5,
+) -> Result<ClientKerberos, ConfigError> {
     const RULES: &str = "security.auth_to_local";
-    let service = service(r, told).map_err(|e| e.of(path))?;
+    let service = service(r, reported).map_err(|e| e.of(path))?;
     // Whoever has no krb5.conf has no other realms either.
     let conf = Krb5Conf::read(r).unwrap_or_default();
     let ours = &service.principal.realm;
@@ -128,10 +132,10 @@ pub(super) fn clients(r: &Reader, path: &Path, told: &Krb5) -> Result<ClientKerb
 }
 
 /// How this server logs in at others.
-pub(super) fn learner(r: &Reader, told: &Krb5) -> Result<LearnerKerberos, JaasError> {
-    let own = service(r, told)?;
+pub(super) fn learner(r: &Reader, reported: &Krb5) -> Result<LearnerKerberos, JaasError> {
+    let own = service(r, reported)?;
     let bad = |why: String| JaasError {
-        line: told.line,
+        line: reported.line,
         why,
     };
     let conf = Krb5Conf::read(r).map_err(bad)?;

@@ -22,7 +22,7 @@ pub(super) enum Scope {
 
 /// What becomes of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Support {
     /// It is obeyed.
     Obeyed,
     /// It tunes something that exists only in the Java server; why.
@@ -41,28 +41,28 @@ pub(super) struct Key {
     /// Where it may be set.
     pub(super) scope: Scope,
     /// What becomes of it.
-    pub(super) verdict: Verdict,
+    pub(super) support: Support,
 }
 
 /// All keys.
 pub(super) fn all() -> impl Iterator<Item = Key> {
-    let key = |name, scope, verdict| Key {
+    let key = |name, scope, support| Key {
         name,
         scope,
-        verdict,
+        support,
     };
     let obeyed = OBEYED
         .iter()
-        .map(move |(name, scope)| key(*name, *scope, Verdict::Obeyed));
+        .map(move |(name, scope)| key(*name, *scope, Support::Obeyed));
     let without = NO_MEANING
         .iter()
-        .map(move |(name, scope, why)| key(*name, *scope, Verdict::NoMeaning(why)));
+        .map(move |(name, scope, why)| key(*name, *scope, Support::NoMeaning(why)));
     let not_yet = NOT_YET
         .iter()
-        .map(move |(name, scope, off, why)| key(*name, *scope, Verdict::NotYet(why, off)));
+        .map(move |(name, scope, off, why)| key(*name, *scope, Support::NotYet(why, off)));
     let guarded = GUARDED
         .iter()
-        .map(move |(name, scope, why)| key(*name, *scope, Verdict::Guarded(why)));
+        .map(move |(name, scope, why)| key(*name, *scope, Support::Guarded(why)));
     obeyed.chain(without).chain(not_yet).chain(guarded)
 }
 
@@ -129,13 +129,13 @@ mod tests {
 
     #[test]
     fn keys_are_found_with_their_families() {
-        let verdict = |name| find(name).map(|key| key.verdict);
-        assert_eq!(verdict("dataDir"), Some(Verdict::Obeyed));
-        assert_eq!(verdict("server.3"), Some(Verdict::Obeyed));
-        assert_eq!(verdict("authProvider.sasl"), Some(Verdict::Obeyed));
-        assert!(matches!(verdict("ssl.crl"), Some(Verdict::Guarded(_))));
-        assert_eq!(verdict("fooBar"), None);
-        assert_eq!(verdict("serverish"), None);
+        let support = |name| find(name).map(|key| key.support);
+        assert_eq!(support("dataDir"), Some(Support::Obeyed));
+        assert_eq!(support("server.3"), Some(Support::Obeyed));
+        assert_eq!(support("authProvider.sasl"), Some(Support::Obeyed));
+        assert!(matches!(support("ssl.crl"), Some(Support::Guarded(_))));
+        assert_eq!(support("fooBar"), None);
+        assert_eq!(support("serverish"), None);
     }
 
     #[test]
@@ -203,11 +203,11 @@ mod tests {
                     Scope::Bare => "`-D`",
                     Scope::Both => "`-Dzookeeper.`, `-D`",
                 };
-                let here = match key.verdict {
-                    Verdict::Obeyed => "obeyed",
-                    Verdict::NoMeaning(_) => "without meaning",
-                    Verdict::NotYet(..) => "not yet",
-                    Verdict::Guarded(_) => "refused",
+                let here = match key.support {
+                    Support::Obeyed => "obeyed",
+                    Support::NoMeaning(_) => "without meaning",
+                    Support::NotYet(..) => "not yet",
+                    Support::Guarded(_) => "refused",
                 };
                 (key.name, (outside, here))
             })

@@ -10,7 +10,7 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 
 use super::error::ConfigError;
 use super::identity::{PodIdentity, my_id};
-use super::keys::{self, Verdict};
+use super::keys::{self, Support};
 use super::reader::Reader;
 use super::settings::{MembersFrom, Mode};
 use super::{joining, members_file, migration};
@@ -121,8 +121,8 @@ fn dynamic_keys(dynamic: &Reader) -> Result<(), ConfigError> {
     let mut names = dynamic.names();
     let known = ["server.", "group.", "weight."];
     if let Some(name) = names.find(|name| !known.iter().any(|k| name.starts_with(k))) {
-        let why = match keys::find(name).map(|key| key.verdict) {
-            Some(Verdict::Guarded(why)) => why.to_owned(),
+        let why = match keys::find(name).map(|key| key.support) {
+            Some(Support::Guarded(why)) => why.to_owned(),
             _ => {
                 "this file may only have server, group and weight lines; move this line to zoo.cfg"
                     .into()

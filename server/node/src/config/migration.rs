@@ -160,21 +160,21 @@ impl Migration {
             let ids: Vec<String> = ids.map(|sid| sid.to_string()).collect();
             ids.join(", ")
         };
-        let (voters, told) = (
+        let (voters, reported) = (
             ids(&mut theirs.voters()),
             ids(&mut self.old.keys().copied()),
         );
-        if voters != told {
+        if voters != reported {
             return Some(format!(
-                "the old ensemble has the voters {voters}, not {told}"
+                "the old ensemble has the voters {voters}, not {reported}"
             ));
         }
         theirs.servers.iter().find_map(|(sid, line)| {
             let mut alike = self.old.iter().filter(|(_, old)| is_same_server(old, line));
-            let (told, _) = alike.next().filter(|(told, _)| *told != sid)?;
+            let (reported, _) = alike.next().filter(|(reported, _)| *reported != sid)?;
             let host = &line.host;
             Some(format!(
-                "{host} has the id {sid} in the old ensemble, not {told}"
+                "{host} has the id {sid} in the old ensemble, not {reported}"
             ))
         })
     }

@@ -15,7 +15,7 @@ use zk_wire::properties;
 
 use super::error::ConfigError;
 use super::flags::Flags;
-use super::keys::{self, Scope, Verdict};
+use super::keys::{self, Scope, Support};
 use super::secrets;
 use super::stray::{quotes, stray};
 
@@ -109,7 +109,7 @@ impl Reader {
 
     fn value(&self, key: &str) -> Option<&Value> {
         debug_assert!(
-            keys::find(key).is_some_and(|k| k.verdict == Verdict::Obeyed),
+            keys::find(key).is_some_and(|k| k.support == Support::Obeyed),
             "{key} is read, but the table does not call it obeyed"
         );
         self.read.borrow_mut().insert(key.to_owned());
@@ -279,16 +279,16 @@ impl Reader {
                 continue;
             }
             let asks_for_nothing = |off: &str| value.is_empty() || value.eq_ignore_ascii_case(off);
-            match keys::find(name).map(|key| key.verdict) {
-                Some(Verdict::Obeyed) => {}
-                Some(Verdict::NoMeaning(_)) => without.push(key.as_str()),
-                Some(Verdict::NotYet(_, off)) if asks_for_nothing(off) => {}
-                Some(Verdict::NotYet(why, _)) => {
+            match keys::find(name).map(|key| key.support) {
+                Some(Support::Obeyed) => {}
+                Some(Support::NoMeaning(_)) => without.push(key.as_str()),
+                Some(Support::NotYet(_, off)) if asks_for_nothing(off) => {}
+                Some(Support::NotYet(why, _)) => {
                     let value = secrets::shown(name, value);
                     self.warn(format!("{key}={value}: ignored: {why}"));
                 }
-                Some(Verdict::Guarded(_)) if asks_for_nothing("false") => {}
-                Some(Verdict::Guarded(why)) => {
+                Some(Support::Guarded(_)) if asks_for_nothing("false") => {}
+                Some(Support::Guarded(why)) => {
                     let why = format!(
                         "not supported: {why}; to run without this protection, remove the line"
                     );

@@ -190,7 +190,7 @@ pub fn changed_keys(path: &Path, flags: &Flags, before: &str, after: &str) -> BT
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::keys::Verdict;
+    use crate::config::keys::Support;
 
     #[test]
     fn only_changed_values_count_and_no_members() {
@@ -251,8 +251,8 @@ mod tests {
             .unwrap();
         let (section, _) = section.split_once("\n## ").unwrap();
         for key in RUNTIME_KEYS {
-            let found = keys::find(key).map(|key| key.verdict);
-            assert_eq!(found, Some(Verdict::Obeyed), "{key}");
+            let found = keys::find(key).map(|key| key.support);
+            assert_eq!(found, Some(Support::Obeyed), "{key}");
             assert!(section.contains(&format!("`{key}`")), "{key}");
         }
         assert!(keys::find(REVISION).is_some());

@@ -120,8 +120,8 @@ pub struct Settings {
     pub kinds: NodeKinds,
     /// What clients may leave here while there is no leader.
     pub hold: HoldSettings,
-    /// Whether the lead is passed on without an election.
-    pub hand_over: bool,
+    /// Whether the leadership is transferred without an election.
+    pub transfer: bool,
     /// What reconfig may do.
     pub reconfig: ReconfigSettings,
     /// `tickTime`, ms.
@@ -293,7 +293,7 @@ impl Settings {
             kinds: sessions::node_kinds(r)?,
             hold: sessions::hold(r)?,
             auth,
-            hand_over: r.flag("quorate.handOver", true)?,
+            transfer: r.flag("quorate.handOver", true)?,
             tick_ms,
             init_limit,
             sync_limit,

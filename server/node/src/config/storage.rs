@@ -17,7 +17,7 @@ pub(super) fn snap_bytes(r: &Reader) -> Result<u64, ConfigError> {
     Ok(kb.map_or(u64::MAX, |n| n.saturating_mul(1024)))
 }
 
-/// `commitLogCount`: transactions in memory, to bring learners level with; where it is not set, as many as there
+/// `commitLogCount`: transactions in memory, to synchronize learners with; where it is not set, as many as there
 /// is room for.
 pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
     if r.text("commitLogCount").is_none() {

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 use tracing::{error, info, warn};
-use zk_core::{Recovery, RecoveryBuilder, Trust};
+use zk_core::{HistoryState, Recovery, RecoveryBuilder};
 use zk_storage::{Recovered, StdFs, Storage, StorageConfig, StorageError};
 use zk_wire::Zxid;
 
-use super::timed::{Timed, Told, newest_snapshot_at};
+use super::timed::{Timed, Timings, newest_snapshot_at};
 use super::{Reading, restored};
 use crate::clock::Clock;
 use crate::config::{MembersFrom, Mode, Settings};
@@ -81,7 +81,7 @@ pub struct Opened {
     /// For the core.
     pub recovery: Recovery,
     /// For the metrics.
-    pub told: Told,
+    pub reported: Timings,
     /// The zxid of a restored state that waits beside the data.
     pub restored: Option<Zxid>,
 }
@@ -128,7 +128,7 @@ pub fn read(
             );
             let found = storage.go_on_without()?;
             let mut recovery = finish(RecoveryBuilder::new(), &found);
-            recovery.trust = Trust::Damaged;
+            recovery.history_state = HistoryState::Damaged;
             recovery
         }
         // A person decides: the files are whole.
@@ -142,11 +142,11 @@ pub fn read(
         warn!("cannot find out when the last snapshot was written: {e}");
         None
     });
-    let told = timed.tells(began, snapshot_at);
+    let reported = timed.tells(began, snapshot_at);
     Ok(Opened {
         storage,
         recovery,
-        told,
+        reported,
         restored,
     })
 }
@@ -249,7 +249,7 @@ fn finish(builder: RecoveryBuilder, found: &Recovered) -> Recovery {
     let epoch = |found: Option<_>| found.unwrap_or_default();
     let mut recovery = builder.finish(epoch(found.accepted_epoch), epoch(found.current_epoch));
     if !found.trusted {
-        recovery.trust = Trust::Lost;
+        recovery.history_state = HistoryState::Lost;
     }
     recovery
 }

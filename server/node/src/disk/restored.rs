@@ -1,7 +1,7 @@
 //! A state that was restored beside an empty data directory, at a start: see [`zk_storage::restored`].
 
 use tracing::info;
-use zk_core::{Recovery, Trust};
+use zk_core::{HistoryState, Recovery};
 use zk_storage::inspect::has_data;
 use zk_storage::{StorageError, restored};
 use zk_wire::Zxid;
@@ -29,7 +29,9 @@ pub(super) fn wait(
     };
     let path = restored::path(dir);
     let path = path.display();
-    if recovery.trust == Trust::Whole && recovery.database.last_applied() > Zxid::ZERO {
+    if recovery.history_state == HistoryState::Whole
+        && recovery.database.last_applied() > Zxid::ZERO
+    {
         info!("this server has data: removing the restored state in {path}");
         restored::discard(dir)?;
         return Ok(None);
@@ -38,8 +40,8 @@ pub(super) fn wait(
         "a restored state with zxid {zxid} waits in {path}: this server does not vote before it is used to bootstrap \
          the ensemble, or a leader has sent its data"
     );
-    if recovery.trust == Trust::Whole {
-        recovery.trust = Trust::Lost;
+    if recovery.history_state == HistoryState::Whole {
+        recovery.history_state = HistoryState::Lost;
     }
     Ok(Some(zxid))
 }

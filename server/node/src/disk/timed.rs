@@ -24,7 +24,7 @@ const LOOK_AFTER: u32 = 10_000;
 
 /// What the start tells the metrics.
 #[derive(Debug)]
-pub struct Told {
+pub struct Timings {
     snapshot: Duration,
     log: Duration,
     txns: u64,
@@ -33,7 +33,7 @@ pub struct Told {
     snapshot_at: Option<SystemTime>,
 }
 
-impl Told {
+impl Timings {
     /// Shows it.
     pub fn show(&self, metrics: &Metrics) {
         let stages = &metrics.stages;
@@ -77,7 +77,7 @@ pub(super) struct Timed<'a> {
     txns: u64,
     /// Items and transactions until the clock is looked at again, and when it was told how far this is.
     until_look: u32,
-    told_at: Duration,
+    reported_at: Duration,
 }
 
 impl<'a> Timed<'a> {
@@ -90,7 +90,7 @@ impl<'a> Timed<'a> {
             snapshot: Duration::ZERO,
             txns: 0,
             until_look: LOOK_AFTER,
-            told_at: clock.elapsed(),
+            reported_at: clock.elapsed(),
         }
     }
 
@@ -103,16 +103,16 @@ impl<'a> Timed<'a> {
         self.until_look = LOOK_AFTER;
         self.reading.note(self.builder.node_count(), self.txns);
         let now = self.clock.elapsed();
-        if now.saturating_sub(self.told_at) >= TELL_EACH {
-            self.told_at = now;
+        if now.saturating_sub(self.reported_at) >= TELL_EACH {
+            self.reported_at = now;
             info!("{}", self.reading);
         }
     }
 
     /// What was measured since `began`.
-    pub(super) fn tells(&self, began: Duration, snapshot_at: Option<SystemTime>) -> Told {
+    pub(super) fn tells(&self, began: Duration, snapshot_at: Option<SystemTime>) -> Timings {
         let all = self.clock.elapsed().saturating_sub(began);
-        Told {
+        Timings {
             snapshot: self.snapshot,
             log: all.saturating_sub(self.snapshot),
             txns: self.txns,

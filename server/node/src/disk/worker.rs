@@ -13,7 +13,7 @@ use zk_storage::{SnapshotOutcome, StdFs, Storage, StorageError, TruncOutcome, re
 use zk_wire::Zxid;
 
 use super::open::recover;
-use super::paced::Paced;
+use super::throttled::Throttled;
 use super::{DiskQueue, DiskReport, Job};
 use crate::config::ConfigFiles;
 use crate::monitor::Monitor;
@@ -241,7 +241,7 @@ impl Worker {
             info!("snapshot {zxid} skipped: the previous snapshot is still being written");
             return Ok(());
         }
-        let body = Paced::new(state.snapshot());
+        let body = Throttled::new(state.snapshot());
         let job = (self.storage).snapshot_job(zxid, body, (zxid, state.digest()))?;
         let (saving, monitor) = (self.saving.clone(), self.monitor.clone());
         std::thread::Builder::new()

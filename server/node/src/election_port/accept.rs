@@ -103,15 +103,15 @@ async fn introduce(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), St
     if sid == port.sid {
         return Err("the other server has the same id as this one".into());
     }
-    let Some(slot) = port.greeted(&hello) else {
+    let Some(peer_link) = port.greeted(&hello) else {
         return Err(format!("server {sid} is not a member"));
     };
     match sid.cmp(&port.sid) {
-        Ordering::Greater => link::spawn(port, &slot, stream),
+        Ordering::Greater => link::spawn(port, &peer_link, stream),
         Ordering::Less => {
             drop(stream);
-            slot.ask();
-            port.dial(&slot);
+            peer_link.ask();
+            port.dial(&peer_link);
         }
         Ordering::Equal => {}
     }

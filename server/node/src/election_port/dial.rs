@@ -10,8 +10,8 @@ use zk_wire::membership::HostPort;
 
 use super::ElectionPort;
 use super::link;
-use super::slot::Slot;
-use crate::reach;
+use super::peer_link::PeerLink;
+use crate::connect;
 use crate::resolve;
 use crate::tls::PeerStream;
 
@@ -21,20 +21,20 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// Longest pause: a peer that comes back is found within this.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-pub(super) async fn run(port: Arc<ElectionPort>, slot: Arc<Slot>) {
+pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     let mut pause = PAUSE_MIN;
     let mut failures = 0_u64;
-    while !slot.end_dial() {
-        match attempt(&port, &slot).await {
+    while !peer_link.end_dial() {
+        match attempt(&port, &peer_link).await {
             Ok(Some(stream)) => {
-                link::spawn(&port, &slot, stream);
+                link::spawn(&port, &peer_link, stream);
                 // The link is entered by now; end_dial sees it.
                 continue;
             }
             // Said hello to a larger id. Another hello would make it drop the connection that it is
             // about to make.
             Ok(None) => pause = PAUSE_MAX,
-            Err(why) => debug!("election port of server {}: {why}", slot.sid),
+            Err(why) => debug!("election port of server {}: {why}", peer_link.sid),
         }
         failures += 1;
         let rest = pause + jitter(port.sid.0.unsigned_abs(), failures);
@@ -42,7 +42,7 @@ pub(super) async fn run(port: Arc<ElectionPort>, slot: Arc<Slot>) {
         tokio::select! {
             () = sleep(rest) => {}
             // It has just come up: an election may be over before the pause is.
-            () = slot.called.notified() => pause = PAUSE_MIN,
+            () = peer_link.called.notified() => pause = PAUSE_MIN,
         }
     }
 }
@@ -54,10 +54,10 @@ fn jitter(sid: u64, failures: u64) -> Duration {
 }
 
 /// One attempt; `None`: said hello to a larger id, which dials back.
-async fn attempt(port: &ElectionPort, slot: &Slot) -> Result<Option<PeerStream>, String> {
+async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<PeerStream>, String> {
     let mut last = String::new();
-    for place in slot.places() {
-        match connect(port, slot, &place).await {
+    for place in peer_link.places() {
+        match connect(port, peer_link, &place).await {
             Ok(reached) => return Ok(reached),
             Err(why) => last = why,
         }
@@ -67,15 +67,15 @@ async fn attempt(port: &ElectionPort, slot: &Slot) -> Result<Option<PeerStream>,
 
 async fn connect(
     port: &ElectionPort,
-    slot: &Slot,
+    peer_link: &PeerLink,
     place: &HostPort,
 ) -> Result<Option<PeerStream>, String> {
     let addresses = resolve::addresses(&place.host, place.port).await;
     let mut last = String::new();
     for address in addresses.map_err(|e| e.to_string())? {
         let connected = async {
-            let answer_max = port.silence_max.unwrap_or(reach::ANSWER_MAX);
-            let stream = reach::server(address, answer_max).await;
+            let answer_max = port.silence_max.unwrap_or(connect::ANSWER_MAX);
+            let stream = connect::server(address, answer_max).await;
             let stream = stream.map_err(|e| e.to_string())?;
             port.between_servers(&stream).map_err(|e| e.to_string())?;
             let mut stream = port
@@ -92,7 +92,7 @@ async fn connect(
             port.auth.dialed(stream, &place.host).await
         };
         match timeout(port.connect_timeout, connected).await {
-            Ok(Ok(stream)) if port.sid > slot.sid => return Ok(Some(stream)),
+            Ok(Ok(stream)) if port.sid > peer_link.sid => return Ok(Some(stream)),
             Ok(Ok(mut stream)) => {
                 return stream
                     .shutdown()

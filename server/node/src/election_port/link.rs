@@ -10,32 +10,35 @@ use zk_wire::election::{MESSAGE_LEN_MAX, Notification};
 use zk_wire::frame::take_frame;
 
 use super::ElectionPort;
-use super::slot::Slot;
+use super::peer_link::PeerLink;
 use crate::messages::PeerMessage;
 use crate::tls::{PeerReader, PeerStream, PeerWriter};
 
 const READ_CHUNK: usize = 4 * 1024;
 
 /// Enters the connection, in place of an older one, and serves it.
-pub(super) fn spawn(port: &Arc<ElectionPort>, slot: &Arc<Slot>, stream: PeerStream) {
-    let number = slot.connected();
-    let (task_port, slot) = (port.clone(), slot.clone());
+pub(super) fn spawn(port: &Arc<ElectionPort>, peer_link: &Arc<PeerLink>, stream: PeerStream) {
+    let number = peer_link.connected();
+    let (task_port, peer_link) = (port.clone(), peer_link.clone());
     port.runtime.spawn(async move {
         let port = task_port;
         let (reader, writer) = stream.into_split();
         let why = tokio::select! {
-            why = read(&port, &slot, reader) => why,
-            why = write(&slot, writer) => why,
-            () = slot.replaced(number) => "replaced by a newer connection".into(),
+            why = read(&port, &peer_link, reader) => why,
+            why = write(&peer_link, writer) => why,
+            () = peer_link.replaced(number) => "replaced by a newer connection".into(),
         };
-        debug!("election connection with server {} ended: {why}", slot.sid);
-        if slot.disconnected(number) {
-            port.dial(&slot);
+        debug!(
+            "election connection with server {} ended: {why}",
+            peer_link.sid
+        );
+        if peer_link.disconnected(number) {
+            port.dial(&peer_link);
         }
     });
 }
 
-async fn read(port: &ElectionPort, slot: &Slot, mut reader: PeerReader) -> String {
+async fn read(port: &ElectionPort, peer_link: &PeerLink, mut reader: PeerReader) -> String {
     let mut buf = BytesMut::new();
     loop {
         let body = match take_frame(&mut buf, 1, MESSAGE_LEN_MAX) {
@@ -53,7 +56,7 @@ async fn read(port: &ElectionPort, slot: &Slot, mut reader: PeerReader) -> Strin
         match Notification::decode(body) {
             Ok(notification) => {
                 let input = Input::Notification {
-                    from: slot.sid,
+                    from: peer_link.sid,
                     notification,
                 };
                 if port.to_core.send(PeerMessage::Input(input)).await.is_err() {
@@ -61,15 +64,15 @@ async fn read(port: &ElectionPort, slot: &Slot, mut reader: PeerReader) -> Strin
                 }
             }
             // As Apache does: the frame was whole, so the next one can be read.
-            Err(e) => debug!("ignored a message from server {}: {e}", slot.sid),
+            Err(e) => debug!("ignored a message from server {}: {e}", peer_link.sid),
         }
     }
 }
 
-async fn write(slot: &Slot, mut writer: PeerWriter) -> String {
+async fn write(peer_link: &PeerLink, mut writer: PeerWriter) -> String {
     loop {
-        let Some(body) = slot.take() else {
-            slot.wake.notified().await;
+        let Some(body) = peer_link.take() else {
+            peer_link.wake.notified().await;
             continue;
         };
         let Ok(len) = i32::try_from(body.len()) else {

@@ -295,10 +295,10 @@ async fn a_stranger_with_a_larger_id_is_not_dialed() {
     stranger.write_all(&frame(&vote(3))).await.unwrap();
     assert_eq!(next(servers.get_mut(&2).unwrap()).await, (Sid(101), 3));
     let port = &servers[&2].port;
-    let slot = port.slot(Sid(101)).unwrap();
+    let peer_link = port.peer_link(Sid(101)).unwrap();
     drop(stranger);
     let gone = async {
-        while slot.is_connected() {
+        while peer_link.is_connected() {
             tokio::task::yield_now().await;
         }
     };
@@ -306,5 +306,5 @@ async fn a_stranger_with_a_larger_id_is_not_dialed() {
         .await
         .unwrap();
     port.notify(Sid(101), &vote(5));
-    assert!(slot.begin_dial(), "a dial is under way");
+    assert!(peer_link.begin_dial(), "a dial is under way");
 }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn each_voter_is_told_of() {
+    fn each_voter_is_reported() {
         let voter = |sid, vote| VoterStatus {
             sid: Sid(sid),
             here: sid == 1,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn how_much_is_told_where_it_is_known() {
+    fn how_much_is_reported_where_it_is_known() {
         let sync = |how| {
             synchronized(&Synchronization {
                 how,

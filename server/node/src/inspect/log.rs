@@ -158,7 +158,7 @@ fn one(
             None
         }
     };
-    wrong.extend(found.complaints(&name.to_string(), *before));
+    wrong.extend(found.problems(&name.to_string(), *before));
     *before = found.last.or(*before);
     if arguments.json {
         lines.put_json(&json!({
@@ -198,7 +198,7 @@ fn remedy(wrong_checksum: bool) -> &'static str {
 impl Found {
     /// What is wrong besides the place where reading ends; `before` is the last transaction of the
     /// file before.
-    fn complaints(&self, name: &str, before: Option<Zxid>) -> Vec<String> {
+    fn problems(&self, name: &str, before: Option<Zxid>) -> Vec<String> {
         let unreadable = self.unreadable.iter().map(|(offset, why)| {
             format!(
                 "{name} is damaged at offset {offset}: {why}; `quorate inspect log --chop` writes a copy that \

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn long_names_are_cut_and_told_apart() {
+    fn long_names_are_cut_and_distinguished() {
         let namespaces = Namespaces::default();
         let long = "é".repeat(450_000);
         let other = format!("{long}x");

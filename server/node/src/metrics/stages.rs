@@ -37,7 +37,7 @@ pub struct Stages {
     pub follower_sync: Summary,
     /// As observer: the same.
     pub observer_sync: Summary,
-    /// As leader: learners being brought level by a snapshot, when one begins or is done.
+    /// As leader: learners being synchronized by a snapshot, when one begins or is done.
     pub inflight_snap: Summary,
     /// The same without a snapshot.
     pub inflight_diff: Summary,

@@ -14,12 +14,12 @@ use zk_wire::membership::HostPort;
 use zk_wire::quorum::{From, Packet};
 
 use super::{Activity, LINK_QUEUE_MAX_BYTES, carry, next_of_link, part, snapshot};
+use crate::connect;
 use crate::messages::PeerMessage;
 use crate::metrics::Summary;
 use crate::nonce;
 use crate::outbox::Outbox;
 use crate::peer_auth::PeerAuth;
-use crate::reach;
 use crate::resolve;
 use crate::tls::{PeerSecurity, PeerStream};
 
@@ -169,11 +169,11 @@ impl LearnerSide {
         let mut last = Missed::default();
         for address in addresses.map_err(|e| Missed::silent(e.to_string()))? {
             let named = |why: String| format!("{place} ({address}): {why}");
-            let stream = match reach::server(address, self.answer_max).await {
+            let stream = match connect::server(address, self.answer_max).await {
                 Ok(stream) => stream,
                 Err(e) => {
                     last = Missed {
-                        silent: reach::is_silence(&e),
+                        silent: connect::is_silence(&e),
                         why: named(e.to_string()),
                     };
                     continue;
@@ -229,7 +229,7 @@ mod tests {
         LearnerSide {
             runtime: Handle::current(),
             retry_delay: Duration::from_millis(10),
-            answer_max: reach::ANSWER_MAX,
+            answer_max: connect::ANSWER_MAX,
             field_len_max: 4096,
             security: PeerSecurity::default(),
             auth: PeerAuth::default(),
@@ -247,12 +247,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_leader_that_does_not_answer_yet_is_asked_again() {
-        let (listener, _queued) = reach::tests::silent();
+        let (listener, _queued) = connect::tests::silent();
         let leader = at(listener.local_addr().unwrap());
         let side = side();
         let accepting = async {
             // Once the first attempt is over.
-            sleep(reach::ANSWER_MAX).await;
+            sleep(connect::ANSWER_MAX).await;
             let mut accepted = Vec::new();
             loop {
                 accepted.push(listener.accept().await.unwrap());

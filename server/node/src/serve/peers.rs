@@ -9,6 +9,7 @@ use zk_wire::membership::HostPort;
 
 use super::ServeError;
 use crate::config::{Mode, Settings};
+use crate::connect;
 use crate::door::Door;
 use crate::election_port::{self, ElectionPort, ElectionSettings};
 use crate::members;
@@ -17,7 +18,6 @@ use crate::metrics::Limit;
 use crate::monitor::Monitor;
 use crate::peer_auth::PeerAuth;
 use crate::quorum_port::{self, LeaderPort, LeaderSide, LearnerSide};
-use crate::reach;
 use crate::router::PeerPorts;
 use crate::shutdown::{self, exit_code};
 use crate::tls::{Listener, PeerSecurity};
@@ -101,7 +101,7 @@ pub(super) fn ports(
         learner: LearnerSide {
             runtime: runtime.clone(),
             retry_delay: settings.leader_connect_delay,
-            answer_max: silence_max.unwrap_or(reach::ANSWER_MAX),
+            answer_max: silence_max.unwrap_or(connect::ANSWER_MAX),
             field_len_max,
             security,
             auth,

@@ -30,7 +30,7 @@ pub enum StoreError {
     /// A file cannot be read.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Which.
+        /// Path of the file or directory.
         path: PathBuf,
         /// As the system says it.
         source: std::io::Error,
@@ -38,7 +38,7 @@ pub enum StoreError {
     /// A file is not what it should be.
     #[error("{}: {why}", path.display())]
     Content {
-        /// Which.
+        /// Path of the file or directory.
         path: PathBuf,
         /// What is wrong.
         why: String,
@@ -188,7 +188,7 @@ impl Store {
     fn opened<T>(&self, open: impl Fn(&[u8], &str) -> Result<T, Fault>) -> Result<T, StoreError> {
         let password = self.password();
         open(&self.content.raw, password.unwrap_or_default()).map_err(|fault| {
-            self.error(fault.told(&self.content.path, self.family, password.is_some()))
+            self.error(fault.reported(&self.content.path, self.family, password.is_some()))
         })
     }
 }

@@ -39,7 +39,7 @@ pub(super) enum Fault {
 
 impl Fault {
     /// The fault in words, with what to do about the store at `path`, whose settings begin with `family`.
-    pub(super) fn told(&self, path: &Path, family: &str, has_password: bool) -> String {
+    pub(super) fn reported(&self, path: &Path, family: &str, has_password: bool) -> String {
         let path = path.display();
         match self {
             Self::Password if has_password => format!(

@@ -19,7 +19,7 @@ fn config(dir: &Path, file: &Path) -> std::path::PathBuf {
 }
 
 /// The fields of each line, without the time and the session.
-fn told(file: &Path) -> Vec<String> {
+fn reported(file: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(file).unwrap();
     let lines = text.lines().map(|line| {
         let (_, fields) = line.split_once(" audit: ").unwrap();
@@ -31,7 +31,7 @@ fn told(file: &Path) -> Vec<String> {
 }
 
 #[test]
-fn writes_are_told_in_a_file() {
+fn writes_are_reported_in_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("audit.log");
     let mut server = Server::start(&config(dir.path(), &file));
@@ -42,7 +42,7 @@ fn writes_are_told_in_a_file() {
     assert_eq!(client.create("/a\n\tx", b"", 0).unwrap().error, -8);
     assert!(server.terminate().success());
     assert_eq!(
-        told(&file),
+        reported(&file),
         [
             "operation=serverStart result=success",
             "ip=127.0.0.1 operation=create znode=/a znode_type=ephemeral result=success",
@@ -90,7 +90,7 @@ fn the_admin_port_tells_who_does_more_than_look() {
     assert!(text.contains("user=super\tip=127.0.0.1\toperation=snapshot"));
     assert!(!text.contains("secret") && !text.contains(":pw"), "{text}");
     assert_eq!(
-        told(&file)[1..7],
+        reported(&file)[1..7],
         [
             "ip=127.0.0.1 operation=setLogLevel result=success",
             "ip=127.0.0.1 operation=transferLead scheme=digest result=failure",
@@ -100,7 +100,7 @@ fn the_admin_port_tells_who_does_more_than_look() {
             "ip=127.0.0.1 operation=authenticate scheme=nosuch result=failure",
         ]
     );
-    assert!(told(&file)[7].contains("serverStop"));
+    assert!(reported(&file)[7].contains("serverStop"));
 }
 
 #[test]

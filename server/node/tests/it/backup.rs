@@ -197,8 +197,8 @@ fn an_ensemble_is_bootstrapped_with_a_restored_state_once_somebody_says_so() {
         (&false.into(), &"lost".into())
     );
     let form = |more: &str| {
-        let life = waiting["life"].as_str().unwrap();
-        let path = format!("/v1/form?ensembleId=orders&life={life}{more}");
+        let instance_id = waiting["life"].as_str().unwrap();
+        let path = format!("/v1/form?ensembleId=orders&life={instance_id}{more}");
         ask(&server.admin, "POST", &path, "Accept: */*")
     };
     let refused = form("");

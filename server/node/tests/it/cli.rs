@@ -34,7 +34,7 @@ fn a_session_goes_on_with_its_watches_when_the_server_comes_back() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let address = format!("{}/below", server.client);
     let _inside = runtime.enter();
-    let (root, _told) = Client::start(options(&server.client));
+    let (root, _reported) = Client::start(options(&server.client));
     let (client, mut notices) = Client::start(options(&address));
     let create = |client: &Client, path: &str, mode| {
         let made = client.create(path, Some("x".into()), open(), mode);

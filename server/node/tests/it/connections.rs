@@ -232,7 +232,7 @@ fn refused_connections_are_summed_up_in_the_log() {
     wait_for("all of them", || {
         (metric(&server, "connection_rejected") == 3000).then_some(())
     });
-    let told = || {
+    let reported = || {
         let log = server.log_text();
         let lines = log
             .lines()
@@ -248,7 +248,7 @@ fn refused_connections_are_summed_up_in_the_log() {
             .collect::<Vec<_>>()
     };
     let lines = wait_for("the sum", || {
-        Some(told()).filter(|counts| counts.iter().sum::<u64>() == 3000)
+        Some(reported()).filter(|counts| counts.iter().sum::<u64>() == 3000)
     });
     assert_eq!(lines[0], 1, "the first is told at once");
     assert!(lines.len() < 20, "{lines:?}");

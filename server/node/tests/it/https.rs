@@ -99,10 +99,10 @@ fn who_asks_shows_a_certificate_where_one_is_needed() {
     ] {
         wait_for(why, || {
             let log = setup.server.log_text();
-            let told = |line: &str| {
+            let reported = |line: &str| {
                 line.contains("admin port: connection from 127.0.0.1:") && line.contains(why)
             };
-            log.lines().any(told).then_some(())
+            log.lines().any(reported).then_some(())
         });
     }
 }

@@ -398,8 +398,8 @@ fn servers_at_work_move_most_of_them() {
     assert_eq!(second.create("/e2", b"v", 1).unwrap().error, 0);
     let mut again = Client::connect(&servers[other].client, Some(&second.session)).unwrap();
     done(&mut again, &Request::CloseSession);
-    let mut newcomer = Server::start(&configs[4]);
-    newcomer.wait_serving();
+    let mut new_client = Server::start(&configs[4]);
+    new_client.wait_serving();
     // A follower goes and comes back, while the others write.
     let mut seen = Seen::default();
     seen.0.extend(servers.iter().flat_map(moved));
@@ -408,7 +408,7 @@ fn servers_at_work_move_most_of_them() {
     servers[other].wait_serving();
     done(&mut client, &set("/w"));
     let mut every: Vec<&Server> = servers.iter().collect();
-    every.push(&newcomer);
+    every.push(&new_client);
     seen.all(&every, AT_WORK);
 }
 
@@ -577,9 +577,9 @@ fn none_is_left_out() {
     let without = WITHOUT_MEANING.iter().map(|idle| idle.name);
     let elsewhere = ELSEWHERE.iter().map(|(name, ..)| *name);
     let all: Vec<&str> = lists.into_iter().chain(without).chain(elsewhere).collect();
-    let told: BTreeSet<&str> = all.iter().copied().collect();
-    assert_eq!(told.len(), all.len(), "one is told of twice");
-    assert_eq!(served, told);
+    let reported: BTreeSet<&str> = all.iter().copied().collect();
+    assert_eq!(reported.len(), all.len(), "one is told of twice");
+    assert_eq!(served, reported);
     for (name, file, test) in ELSEWHERE {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
         let text = std::fs::read_to_string(&file).unwrap();

@@ -1,4 +1,4 @@
-//! The stream of the page: its pace, its bound, and that it keeps no server from stopping.
+//! The stream of the page: its rate, its bound, and that it keeps no server from stopping.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;

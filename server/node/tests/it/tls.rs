@@ -262,10 +262,10 @@ impl Load {
             Arc::new(AtomicBool::new(false)),
             Arc::new(AtomicU64::new(0)),
         );
-        let (told, count) = (stop.clone(), writes.clone());
+        let (reported, count) = (stop.clone(), writes.clone());
         assert_eq!(client.create("/load", b"", 0).unwrap().error, 0);
         let thread = std::thread::spawn(move || {
-            while !told.load(Relaxed) {
+            while !reported.load(Relaxed) {
                 let set = Request::SetData {
                     path: "/load".into(),
                     data: Some(bytes::Bytes::from(vec![b'x'; 2000])),

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::oracle::Oracle;
 
 const NAME: &str = "agreement";
@@ -138,7 +138,7 @@ impl History {
     }
 
     /// A server appends a proposal to its log.
-    pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> Verdict {
+    pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> CheckResult {
         let prev = self.log_end(sid);
         ensure(prev < zxid, NAME, || {
             format!("server {sid} appends {zxid} behind {prev}")
@@ -206,7 +206,7 @@ impl History {
     }
 
     /// A server has this digest at `zxid`.
-    pub(crate) fn digest_is(&mut self, sid: u8, zxid: Zxid, digest: u64) -> Verdict {
+    pub(crate) fn digest_is(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
         if let Some(expected) = self.digest(zxid) {
             ensure(expected == digest, NAME, || {
                 format!("server {sid} has digest {digest:#x} at {zxid}, others {expected:#x}")

@@ -3,7 +3,7 @@
 //! The network breaks connections, and silence ends them; a packet out of turn does not. ZOOKEEPER-4685
 //! was of this kind: nothing was lost, but learners were turned away again and again.
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "conduct";
 
@@ -20,7 +20,7 @@ const BLAME: [&str; 8] = [
 ];
 
 /// A server closes a connection to another one, or leaves its role, for this reason.
-pub(crate) fn blames(sid: u8, why: &str) -> Verdict {
+pub(crate) fn blames(sid: u8, why: &str) -> CheckResult {
     ensure(!BLAME.iter().any(|blame| why.contains(blame)), NAME, || {
         format!("server {sid} blames another: {why}")
     })

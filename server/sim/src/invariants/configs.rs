@@ -10,7 +10,7 @@ use zk_wire::Zxid;
 use zk_wire::membership::Membership;
 
 use super::agreement::History;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "configs";
 
@@ -68,7 +68,7 @@ impl Configs {
         version: i64,
         members: String,
         history: &History,
-    ) -> Verdict {
+    ) -> CheckResult {
         let before = self.in_force.insert(sid, version).unwrap_or_default();
         ensure(before < version, NAME, || {
             format!("server {sid} goes from config {before:x} to {version:x}")

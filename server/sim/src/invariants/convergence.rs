@@ -1,14 +1,14 @@
 //! Convergence: left alone, all servers come to the same state, which has every acknowledged write,
 //! and sessions whose clients are gone are gone too, with their ephemerals.
 //!
-//! design: "acknowledged writes are never lost"; Zab, "agreement" at rest.
+//! Zab, "agreement" at rest.
 
 use std::collections::BTreeSet;
 
 use zk_wire::{SessionId, Zxid};
 
 use super::agreement::History;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::oracle::Oracle;
 
 const NAME: &str = "convergence";
@@ -26,7 +26,7 @@ pub(crate) struct AtRest {
 }
 
 /// Compares all servers; `acked` is the newest acknowledged write.
-pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> Verdict {
+pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> CheckResult {
     let last = history.last_committed();
     for server in servers {
         let (applied, sid) = (history.real(server.applied), server.sid);
@@ -54,7 +54,7 @@ pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> Verdi
 }
 
 /// Compares the session table with the clients that are there.
-pub(crate) fn check_sessions(alive: &BTreeSet<SessionId>, oracle: &Oracle) -> Verdict {
+pub(crate) fn check_sessions(alive: &BTreeSet<SessionId>, oracle: &Oracle) -> CheckResult {
     for session in oracle.sessions().keys() {
         ensure(alive.contains(session), NAME, || {
             let left: Vec<&String> = oracle.ephemerals(*session).collect();
@@ -65,7 +65,7 @@ pub(crate) fn check_sessions(alive: &BTreeSet<SessionId>, oracle: &Oracle) -> Ve
 }
 
 /// Every server knows the sessions that the history has.
-pub(crate) fn check_session_tables(servers: &[AtRest], oracle: &Oracle) -> Verdict {
+pub(crate) fn check_session_tables(servers: &[AtRest], oracle: &Oracle) -> CheckResult {
     let sessions = oracle.sessions().len() as u64;
     for server in servers {
         ensure(server.sessions == sessions, NAME, || {

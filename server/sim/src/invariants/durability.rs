@@ -10,7 +10,7 @@ use zk_wire::Zxid;
 
 use super::agreement::History;
 use super::configs::Configs;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "durability";
 
@@ -21,7 +21,7 @@ pub(crate) struct Durability {
     /// A cut (TRUNC or a snapshot from the leader) that a crash interrupted or that is under way:
     /// either state may come back.
     cuts: BTreeMap<u8, Zxid>,
-    /// Servers whose disk was emptied or damaged and that have not been brought level since: what
+    /// Servers whose disk was emptied or damaged and that have not been synchronized since: what
     /// they had acknowledged before was there when it counted.
     lost: BTreeSet<u8>,
 }
@@ -49,7 +49,7 @@ impl Durability {
         super::exchange(&mut self.cuts, a, b);
     }
 
-    /// A server is level again.
+    /// A server is in sync again.
     pub(crate) fn found_again(&mut self, sid: u8) {
         self.lost.remove(&sid);
     }
@@ -71,7 +71,12 @@ impl Durability {
     }
 
     /// `zxid` is committed: a quorum must hold it.
-    pub(crate) fn committed(&self, zxid: Zxid, history: &History, configs: &Configs) -> Verdict {
+    pub(crate) fn committed(
+        &self,
+        zxid: Zxid,
+        history: &History,
+        configs: &Configs,
+    ) -> CheckResult {
         let holders: BTreeSet<u8> = self
             .durable
             .iter()
@@ -85,7 +90,7 @@ impl Durability {
     }
 
     /// A server found `end` as the last transaction on its disk.
-    pub(crate) fn recovered(&mut self, sid: u8, end: Zxid, history: &History) -> Verdict {
+    pub(crate) fn recovered(&mut self, sid: u8, end: Zxid, history: &History) -> CheckResult {
         let end = history.real(end);
         let kept = self.end(sid);
         let cut = self.cuts.remove(&sid);

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use zk_wire::election::{Notification, ServerState};
 use zk_wire::quorum::Packet;
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "empty disks";
 
 /// A server sends an election message; `lost` are those that may have lost something.
-pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> Verdict {
+pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResult {
     let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
     ensure(!votes || !lost.contains(&sid), NAME, || {
         format!("server {sid} votes with a history that may lack what it acknowledged: {n:?}")
@@ -23,14 +23,14 @@ pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> Verdict {
 }
 
 /// A server opens its port for learners.
-pub(crate) fn leads(sid: u8, lost: &BTreeSet<u8>) -> Verdict {
+pub(crate) fn leads(sid: u8, lost: &BTreeSet<u8>) -> CheckResult {
     ensure(!lost.contains(&sid), NAME, || {
         format!("server {sid} leads, but may lack what it acknowledged")
     })
 }
 
 /// A server sends a packet to its leader.
-pub(crate) fn says(sid: u8, packet: &Packet, lost: &BTreeSet<u8>) -> Verdict {
+pub(crate) fn says(sid: u8, packet: &Packet, lost: &BTreeSet<u8>) -> CheckResult {
     let counts = matches!(
         packet,
         Packet::AckEpoch {

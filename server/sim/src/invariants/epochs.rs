@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::{Epoch, Zxid};
 
 use super::configs::Configs;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "epochs";
 
@@ -22,7 +22,7 @@ pub(crate) struct Epochs {
 
 impl Epochs {
     /// `acceptedEpoch` is durable.
-    pub(crate) fn accepted(&mut self, sid: u8, epoch: Epoch) -> Verdict {
+    pub(crate) fn accepted(&mut self, sid: u8, epoch: Epoch) -> CheckResult {
         let before = self.accepted.insert(sid, epoch).unwrap_or_default();
         ensure(before <= epoch, NAME, || {
             format!("server {sid} goes back from accepted epoch {before} to {epoch}")
@@ -30,7 +30,7 @@ impl Epochs {
     }
 
     /// `currentEpoch` is durable.
-    pub(crate) fn current(&mut self, sid: u8, epoch: Epoch) -> Verdict {
+    pub(crate) fn current(&mut self, sid: u8, epoch: Epoch) -> CheckResult {
         let before = self.current.insert(sid, epoch).unwrap_or_default();
         ensure(before <= epoch, NAME, || {
             format!("server {sid} goes back from current epoch {before} to {epoch}")
@@ -61,7 +61,7 @@ impl Epochs {
         epoch: Epoch,
         lost: &BTreeSet<u8>,
         configs: &Configs,
-    ) -> Verdict {
+    ) -> CheckResult {
         let knowing = self.current.iter().filter(|(_, e)| **e >= epoch);
         let knowing = knowing.map(|(sid, _)| *sid).chain(lost.iter().copied());
         let knowing = knowing.collect();

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use zk_wire::txn::{Txn, TxnBody};
 use zk_wire::{SessionId, Xid, Zxid};
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "exactly once";
 
@@ -35,7 +35,7 @@ pub(crate) struct ExactlyOnce {
 
 impl ExactlyOnce {
     /// The next committed transaction.
-    pub(crate) fn committed(&mut self, txn: &Txn) -> Verdict {
+    pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         if session == SessionId::NONE {
             return Ok(());
@@ -85,7 +85,7 @@ impl ExactlyOnce {
 
     /// A client's requests have their effects in the order in which it asked for them, wherever it
     /// was connected.
-    fn in_order(&mut self, txn: &Txn) -> Verdict {
+    fn in_order(&mut self, txn: &Txn) -> CheckResult {
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
         // Whoever asks for the end gets it, from wherever: as in Apache, no owner is asked.
         if is_fruitless(&txn.body) || closes {
@@ -107,7 +107,7 @@ impl ExactlyOnce {
     }
 
     /// What a client had asked on an earlier connection, and did not find when it looked, stays away.
-    fn not_given_up(&self, txn: &Txn) -> Verdict {
+    fn not_given_up(&self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
         let Some((first, seen)) = self.settled.get(&session).filter(|_| !closes) else {

@@ -4,7 +4,7 @@
 //! less is not lost, and a planned restart costs no more than the messages of a new epoch take. In runs with many
 //! faults at once nothing of this can be said.
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::queue::Us;
 
 const NAME: &str = "failover";
@@ -37,7 +37,7 @@ impl Failover {
     }
 
     /// A server begins to serve as leader.
-    pub(crate) fn leads(&mut self, sid: u8, now: Us) -> Verdict {
+    pub(crate) fn leads(&mut self, sid: u8, now: Us) -> CheckResult {
         self.check(now)?;
         self.lost_at = None;
         let before = self.leader.replace(sid);
@@ -46,7 +46,7 @@ impl Failover {
         })
     }
 
-    /// A server is lost, or told to pass on the lead.
+    /// A server is lost, or told to transfer the leadership.
     pub(crate) fn goes(&mut self, sid: u8, now: Us) {
         if self.leader == Some(sid) {
             self.lost_at.get_or_insert(now);
@@ -54,7 +54,7 @@ impl Failover {
     }
 
     /// A server leaves its role.
-    pub(crate) fn leaves_role(&mut self, sid: u8, why: &str, now: Us) -> Verdict {
+    pub(crate) fn leaves_role(&mut self, sid: u8, why: &str, now: Us) -> CheckResult {
         self.goes(sid, now);
         ensure(self.expected != Expected::Steady, NAME, || {
             format!("server {sid} gives up though nobody was lost: {why}")
@@ -62,7 +62,7 @@ impl Failover {
     }
 
     /// Time goes on.
-    pub(crate) fn check(&self, now: Us) -> Verdict {
+    pub(crate) fn check(&self, now: Us) -> CheckResult {
         let (Expected::Within(max), Some(lost_at)) = (self.expected, self.lost_at) else {
             return Ok(());
         };

@@ -10,20 +10,20 @@ use std::collections::BTreeMap;
 use zk_wire::Zxid;
 use zk_wire::client::request::PersistentWatches;
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::oracle::{Change, Oracle};
 
 const NAME: &str = "lasting watches";
 
 /// One change as a client is told of it.
-type Told = (Zxid, String, Change);
+type SeenChange = (Zxid, String, Change);
 
 #[derive(Debug)]
 struct Watch {
     recursive: bool,
     /// Everything up to here was told.
     since: Zxid,
-    told: Vec<Told>,
+    reported: Vec<SeenChange>,
 }
 
 impl Watch {
@@ -53,13 +53,13 @@ impl Lasting {
 
     /// addWatch was answered from the state at `zxid`.
     pub(crate) fn added(&mut self, path: &str, recursive: bool, zxid: Zxid) {
-        let told = Vec::new();
+        let reported = Vec::new();
         let since = zxid;
         // A second watch of the other kind on one path is not modelled: the workload asks for none.
         self.watches.entry(path.to_owned()).or_insert(Watch {
             recursive,
             since,
-            told,
+            reported,
         });
     }
 
@@ -86,7 +86,7 @@ impl Lasting {
         self.lost = false;
         for watch in self.watches.values_mut() {
             watch.since = zxid;
-            watch.told.clear();
+            watch.reported.clear();
         }
     }
 
@@ -104,9 +104,12 @@ impl Lasting {
                 continue;
             }
             covered = true;
-            let last = watch.told.last().map_or(watch.since, |told| told.0);
+            let last = watch
+                .reported
+                .last()
+                .map_or(watch.since, |reported| reported.0);
             let fresh = zxid > watch.since && zxid >= last;
-            watch.told.push((zxid, path.to_owned(), change));
+            watch.reported.push((zxid, path.to_owned(), change));
             ensure(fresh || self.lost, NAME, || {
                 format!("client {client} is told of {change:?} of {path} at {zxid} after {last}")
             })?;
@@ -115,7 +118,7 @@ impl Lasting {
     }
 
     /// A reply shows the state at `zxid`: what is covered up to there was told before, exactly.
-    pub(crate) fn revealed(&mut self, client: u8, zxid: Zxid, oracle: &Oracle) -> Verdict {
+    pub(crate) fn revealed(&mut self, client: u8, zxid: Zxid, oracle: &Oracle) -> CheckResult {
         if self.lost {
             return Ok(());
         }
@@ -123,23 +126,23 @@ impl Lasting {
             if zxid <= watch.since {
                 continue;
             }
-            let mut happened: Vec<Told> = oracle
+            let mut happened: Vec<SeenChange> = oracle
                 .changes_below(at, watch.since, zxid)
                 .filter(|(_, path, change)| watch.covers(at, path, *change))
                 .collect();
             happened.sort_unstable();
-            let (mut told, later) = std::mem::take(&mut watch.told)
+            let (mut reported, later) = std::mem::take(&mut watch.reported)
                 .into_iter()
-                .partition::<Vec<Told>, _>(|(told_at, _, _)| *told_at <= zxid);
-            told.sort_unstable();
-            ensure(told == happened, NAME, || {
+                .partition::<Vec<SeenChange>, _>(|(reported_at, _, _)| *reported_at <= zxid);
+            reported.sort_unstable();
+            ensure(reported == happened, NAME, || {
                 format!(
-                    "client {client} sees {zxid}; on {at} it was told of {told:?}, what happened \
+                    "client {client} sees {zxid}; on {at} it was told of {reported:?}, what happened \
                      since {} is {happened:?}",
                     watch.since
                 )
             })?;
-            watch.told = later;
+            watch.reported = later;
             watch.since = zxid;
         }
         Ok(())
@@ -169,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn each_change_is_told_once_and_in_time() {
+    fn each_change_is_reported_once_and_in_time() {
         let (mut lasting, oracle) = watching(false);
-        let told = |lasting: &mut Lasting, at| lasting.event(1, "/w", Change::Children, z(at));
-        assert_eq!(told(&mut lasting, 2), Ok(true));
+        let reported = |lasting: &mut Lasting, at| lasting.event(1, "/w", Change::Children, z(at));
+        assert_eq!(reported(&mut lasting, 2), Ok(true));
         assert!(lasting.revealed(1, z(2), &oracle).is_ok());
-        assert!(told(&mut lasting, 2).is_err(), "again");
+        assert!(reported(&mut lasting, 2).is_err(), "again");
         let (mut lasting, oracle) = watching(false);
-        assert_eq!(told(&mut lasting, 3), Ok(true));
+        assert_eq!(reported(&mut lasting, 3), Ok(true));
         assert!(
             lasting.revealed(1, z(3), &oracle).is_err(),
             "the first is missing"

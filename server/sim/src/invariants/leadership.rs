@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use zk_wire::Epoch;
 
 use super::agreement::History;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "leadership";
 
@@ -21,7 +21,7 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     /// A leader sends NEWLEADER: it is the only one of this epoch.
-    pub(crate) fn announces(&mut self, epoch: Epoch, sid: u8) -> Verdict {
+    pub(crate) fn announces(&mut self, epoch: Epoch, sid: u8) -> CheckResult {
         let first = *self.announced.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
             format!("servers {first} and {sid} both announce epoch {epoch}")
@@ -29,7 +29,7 @@ impl Leadership {
     }
 
     /// A leader begins to broadcast.
-    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, history: &History) -> Verdict {
+    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, history: &History) -> CheckResult {
         let first = *self.activated.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
             format!("servers {first} and {sid} both lead epoch {epoch}")

@@ -3,7 +3,7 @@
 //! Zab, "liveness" needs a stable leader and a quorum (DSN 2011, section 4); the bound is generous:
 //! clients reconnect, elections repeat and a learner may need a snapshot.
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::queue::Us;
 
 const NAME: &str = "liveness";
@@ -37,7 +37,7 @@ impl Liveness {
     }
 
     /// Time goes on.
-    pub(crate) fn check(&self, now: Us, picture: impl FnOnce() -> String) -> Verdict {
+    pub(crate) fn check(&self, now: Us, picture: impl FnOnce() -> String) -> CheckResult {
         let late = self.healed_at.is_some_and(|at| now > at + RECOVERY_MAX_US);
         ensure(!late || self.recovered(), NAME, || {
             format!(

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::txn::{CreateKind, Txn, TxnBody};
 use zk_wire::{SessionId, Zxid};
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "local sessions";
 
@@ -51,7 +51,7 @@ impl LocalSessions {
     }
 
     /// A proposal goes into a log.
-    pub(crate) fn logged(&mut self, txn: &Txn) -> Verdict {
+    pub(crate) fn logged(&mut self, txn: &Txn) -> CheckResult {
         let session = txn.header.session;
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
             self.logged.insert(session);
@@ -68,7 +68,7 @@ impl LocalSessions {
     }
 
     /// The next committed transaction.
-    pub(crate) fn committed(&mut self, txn: &Txn) -> Verdict {
+    pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, zxid) = (txn.header.session, txn.header.zxid);
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
             self.known.insert(session);
@@ -84,7 +84,7 @@ impl LocalSessions {
         Ok(())
     }
 
-    fn check_owner(&self, session: SessionId, zxid: Zxid, body: &TxnBody) -> Verdict {
+    fn check_owner(&self, session: SessionId, zxid: Zxid, body: &TxnBody) -> CheckResult {
         let ephemeral =
             matches!(body, TxnBody::Create(create) if create.kind == CreateKind::Ephemeral);
         ensure(!ephemeral || self.known.contains(&session), NAME, || {
@@ -99,7 +99,7 @@ impl LocalSessions {
         session: SessionId,
         heard_ms: Option<u64>,
         now_ms: u64,
-    ) -> Verdict {
+    ) -> CheckResult {
         let timeout_ms = self.timeouts.get(&session).copied().unwrap_or(0);
         let silent = now_ms.saturating_sub(heard_ms.unwrap_or(0));
         ensure(silent >= timeout_ms, NAME, || {
@@ -112,7 +112,7 @@ impl LocalSessions {
 }
 
 /// What a server without a quorum answered: `writes` tells whether the request was one, or a sync.
-pub(crate) fn check_read_only(writes: bool, err: i32) -> Verdict {
+pub(crate) fn check_read_only(writes: bool, err: i32) -> CheckResult {
     use zk_wire::client::ErrorCode;
     let refused = err == ErrorCode::NotReadOnly.to_wire();
     let read = err == 0 || err == ErrorCode::NoNode.to_wire();

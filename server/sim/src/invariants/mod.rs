@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub(crate) mod agreement;
+pub(crate) mod cleanups;
 pub(crate) mod conduct;
 pub(crate) mod configs;
 pub(crate) mod convergence;
@@ -15,7 +16,6 @@ pub(crate) mod empty_disk;
 pub(crate) mod epochs;
 pub(crate) mod exactly_once;
 pub(crate) mod failover;
-pub(crate) mod hand_over;
 pub(crate) mod lasting;
 pub(crate) mod leadership;
 pub(crate) mod liveness;
@@ -25,8 +25,8 @@ pub(crate) mod replies;
 pub(crate) mod restored;
 pub(crate) mod session_expiry;
 pub(crate) mod session_order;
-pub(crate) mod sweeps;
 pub(crate) mod total_order;
+pub(crate) mod transfer;
 pub(crate) mod watches;
 
 /// Something that must not be.
@@ -45,14 +45,14 @@ impl fmt::Display for Violation {
 }
 
 /// What a check says.
-pub(crate) type Verdict = Result<(), Violation>;
+pub(crate) type CheckResult = Result<(), Violation>;
 
 /// Makes a violation of `invariant` unless `holds`.
 pub(crate) fn ensure(
     holds: bool,
     invariant: &'static str,
     detail: impl FnOnce() -> String,
-) -> Verdict {
+) -> CheckResult {
     if holds {
         return Ok(());
     }

@@ -7,7 +7,7 @@
 
 use zk_wire::Zxid;
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "real time";
 
@@ -24,7 +24,7 @@ impl RealTime {
     }
 
     /// A write is acknowledged; `floor` is from when it was sent.
-    pub(crate) fn written(&mut self, zxid: Zxid, floor: Zxid) -> Verdict {
+    pub(crate) fn written(&mut self, zxid: Zxid, floor: Zxid) -> CheckResult {
         self.acked = self.acked.max(zxid);
         ensure(zxid > floor, NAME, || {
             format!("a write is {zxid}, but {floor} was acknowledged before it was sent")
@@ -32,7 +32,7 @@ impl RealTime {
     }
 
     /// A sync is answered by a server whose leader was the newest.
-    pub(crate) fn synced(zxid: Zxid, floor: Zxid) -> Verdict {
+    pub(crate) fn synced(zxid: Zxid, floor: Zxid) -> CheckResult {
         ensure(zxid >= floor, NAME, || {
             format!("a sync shows {zxid}, but {floor} was acknowledged before it was sent")
         })

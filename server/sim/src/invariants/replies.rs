@@ -14,7 +14,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Acl, DecodeError, SessionId, Stat, Zxid};
 
 use super::agreement::History;
-use super::{Verdict, Violation, ensure};
+use super::{CheckResult, Violation, ensure};
 use crate::oracle::{Node, Oracle, split};
 
 const NAME: &str = "replies";
@@ -119,7 +119,7 @@ pub(crate) fn check_write(
     reply: &Reply,
     history: &History,
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     let Some(zxid) = reply.zxid() else {
         return ensure(false, NAME, || {
             format!("{request:?} is answered without a zxid")
@@ -216,7 +216,7 @@ fn check_set_acl(
     reply: &Reply,
     (before, zxid): (Zxid, Zxid),
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     let expected = match oracle.node(path, before) {
         None => Some(ErrorCode::NoNode),
         Some(node) if version != -1 && version != node.aversion => Some(ErrorCode::BadVersion),
@@ -243,7 +243,7 @@ fn check_success(
     zxid: Zxid,
     before: Zxid,
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     let result = match op {
         MultiOp::Create { op, .. } => {
             let path = r.string_required("path").map_err(undecodable)?;
@@ -266,7 +266,7 @@ fn check_result(
     zxid: Zxid,
     before: Zxid,
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     let stat = |path: &str| oracle.node(path, zxid).map(Node::stat).unwrap_or_default();
     let expected = match op {
         MultiOp::Create { create, op } => {
@@ -294,7 +294,7 @@ fn check_multi(
     txn: &zk_wire::txn::Txn,
     before: Zxid,
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     ensure(reply.header.err == 0, NAME, || {
         format!("multi {ops:?} fails as a whole with {}", reply.header.err)
     })?;
@@ -329,7 +329,7 @@ pub(crate) fn check_read(
     reply: &Reply,
     history: &History,
     oracle: &Oracle,
-) -> Verdict {
+) -> CheckResult {
     let (Request::Exists { path, .. }
     | Request::GetData { path, .. }
     | Request::GetAcl { path }
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_lives_is_not_told_that_it_expired() {
+    fn a_session_that_lives_never_hears_that_it_expired() {
         let (mut history, mut oracle) = (history(2), Oracle::default());
         let err = ErrorCode::SessionExpired.to_wire();
         let late = txn(3, TxnBody::Error { code: err });

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use zk_wire::{SessionId, Zxid};
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "restore";
 
@@ -25,7 +25,7 @@ impl Restored {
         first: Zxid,
         highest: Zxid,
         sessions: Vec<SessionId>,
-    ) -> Verdict {
+    ) -> CheckResult {
         self.lost_sessions.extend(sessions);
         ensure(first > highest, NAME, || {
             format!("the restored ensemble begins at {first}, and the lost one gave out {highest}")
@@ -37,7 +37,7 @@ impl Restored {
     }
 
     /// A server with a quorum lets a session go on.
-    pub(crate) fn resumes(&self, session: SessionId) -> Verdict {
+    pub(crate) fn resumes(&self, session: SessionId) -> CheckResult {
         ensure(!self.is_lost(session), NAME, || {
             format!("session {session} of the lost ensemble goes on in the restored one")
         })

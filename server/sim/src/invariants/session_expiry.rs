@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use zk_wire::SessionId;
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "session expiry";
 
@@ -43,7 +43,7 @@ impl SessionExpiry {
         session: SessionId,
         timeout_ms: u64,
         now_ms: u64,
-    ) -> Verdict {
+    ) -> CheckResult {
         let since = self.leads_since.get(&sid).copied();
         let heard = self.heard.get(&(sid, session)).copied();
         let Some(last) = since.max(heard) else {

@@ -5,7 +5,7 @@
 
 use zk_wire::{Xid, Zxid};
 
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "session order";
 
@@ -28,7 +28,7 @@ impl SessionOrder {
         xid: Xid,
         expected: Option<Xid>,
         zxid: Option<Zxid>,
-    ) -> Verdict {
+    ) -> CheckResult {
         ensure(Some(xid) == expected, NAME, || {
             format!("client {client} gets an answer to {xid}, but waits for {expected:?}")
         })?;

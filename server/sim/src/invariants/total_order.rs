@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use zk_wire::Zxid;
 
 use super::agreement::History;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 
 const NAME: &str = "total order";
 
@@ -24,7 +24,7 @@ impl TotalOrder {
     }
 
     /// A server applied a transaction.
-    pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, history: &History) -> Verdict {
+    pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, history: &History) -> CheckResult {
         let last = self.applied.insert(sid, zxid).unwrap_or(Zxid::ZERO);
         let last = history.real(last);
         let expected = history.before(zxid);

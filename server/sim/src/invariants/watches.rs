@@ -11,7 +11,7 @@ use zk_wire::client::{CarriedWatches, EventKind, Request};
 use zk_wire::{Xid, Zxid};
 
 use super::lasting::Lasting;
-use super::{Verdict, ensure};
+use super::{CheckResult, ensure};
 use crate::oracle::{Change, Oracle};
 
 const NAME: &str = "watches";
@@ -108,7 +108,7 @@ impl Watches {
         path: &str,
         zxid: Option<Zxid>,
         oracle: &Oracle,
-    ) -> Verdict {
+    ) -> CheckResult {
         let armed = self.armed.get(path).copied().unwrap_or_default();
         let change = match kind {
             EventKind::NodeCreated => Change::Created,
@@ -173,7 +173,7 @@ impl Watches {
         xid: Xid,
         zxid: Zxid,
         oracle: &Oracle,
-    ) -> Verdict {
+    ) -> CheckResult {
         if xid == SET_WATCHES_XID {
             self.catching_up.clear();
             self.lasting.set_again(zxid);

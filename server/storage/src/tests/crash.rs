@@ -331,7 +331,7 @@ fn a_batch_torn_by_sectors_is_cut_off() {
     );
 }
 
-/// Once, a seed of the simulator told this story, and the server did not start any more.
+/// Once, a seed of the simulator told this scenario, and the server did not start any more.
 #[test]
 fn a_batch_that_lost_its_first_sector_and_kept_later_ones_is_cut_off() {
     const LOG: &str = "/data/version-2/log.100000001";

@@ -1,4 +1,4 @@
-//! Stories over the whole crate, and what they share: a state that is nothing but its own history.
+//! Scenarios over the whole crate, and what they share: a state that is nothing but its own history.
 
 mod bounds;
 mod crash;
@@ -8,7 +8,7 @@ mod inspect;
 mod learners;
 mod mem_fs;
 mod purge;
-mod stories;
+mod scenarios;
 mod system;
 mod unreadable;
 

@@ -25,14 +25,14 @@ pub enum MultiOp {
     },
     /// delete.
     Delete {
-        /// What.
+        /// Path of the node.
         path: String,
         /// -1 for any.
         version: i32,
     },
     /// setData.
     SetData {
-        /// What.
+        /// Path of the node.
         path: String,
         /// `None` is null.
         data: Option<Bytes>,
@@ -41,7 +41,7 @@ pub enum MultiOp {
     },
     /// check.
     Check {
-        /// What.
+        /// Path of the node.
         path: String,
         /// -1 for any.
         version: i32,

@@ -13,12 +13,12 @@ use crate::jute::{Reader, Writer};
 pub enum ReadOp {
     /// getData.
     GetData {
-        /// What.
+        /// Path of the node.
         path: String,
     },
     /// getChildren.
     GetChildren {
-        /// What.
+        /// Path of the node.
         path: String,
     },
 }

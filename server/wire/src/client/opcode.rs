@@ -71,7 +71,7 @@ opcodes! {
     RemoveWatches = 18, "REMW";
     /// Create a container node.
     CreateContainer = 19, "CREA";
-    /// Sweep of a container; never a client's.
+    /// Deletion of a container; never a client's.
     DeleteContainer = 20, "DELE";
     /// Create a node with a time to live.
     CreateTtl = 21, "CREA";

@@ -101,21 +101,21 @@ pub enum Request {
     },
     /// delete.
     Delete {
-        /// What.
+        /// Path of the node.
         path: String,
         /// -1 for any.
         version: i32,
     },
     /// exists.
     Exists {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Set a watch.
         watch: bool,
     },
     /// getData.
     GetData {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Set a watch.
         watch: bool,
@@ -131,19 +131,19 @@ pub enum Request {
     },
     /// getACL.
     GetAcl {
-        /// What.
+        /// Path of the node.
         path: String,
     },
     /// getChildren.
     GetChildren {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Set a watch.
         watch: bool,
     },
     /// getChildren2.
     GetChildren2 {
-        /// What.
+        /// Path of the node.
         path: String,
         /// Set a watch.
         watch: bool,
@@ -174,14 +174,14 @@ pub enum Request {
     Restore(TxnBody),
     /// checkWatches.
     CheckWatches {
-        /// What.
+        /// Path of the node.
         path: String,
         /// `Watcher.WatcherType`: 1 to 5; others are for the server to refuse.
         kind: i32,
     },
     /// removeWatches.
     RemoveWatches {
-        /// What.
+        /// Path of the node.
         path: String,
         /// As in `CheckWatches`.
         kind: i32,
@@ -200,7 +200,7 @@ pub enum Request {
     },
     /// getAllChildrenNumber.
     GetAllChildrenNumber {
-        /// What.
+        /// Path of the node.
         path: String,
     },
     /// whoAmI.

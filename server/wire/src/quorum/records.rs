@@ -15,12 +15,12 @@ pub const PROTOCOL_VERSION: i32 = 0x1_0000;
 pub struct LearnerInfo {
     /// Highest epoch that it promised to follow.
     pub accepted_epoch: Epoch,
-    /// Who.
+    /// Id of the server.
     pub sid: Sid,
     /// Version of its committed config.
     pub config_version: i64,
-    /// Whether it understands [`super::Packet::HandOver`]: a blob behind what Apache reads.
-    pub hands_over: bool,
+    /// Whether it understands [`super::Packet::Transfer`]: a blob behind what Apache reads.
+    pub supports_transfer: bool,
     /// Whether it understands [`super::Packet::Heartbeat`]; said in the same place.
     pub heartbeats: bool,
 }
@@ -28,15 +28,15 @@ pub struct LearnerInfo {
 /// Marks what a server of ours can do, behind what Apache reads of a record.
 const CAPABILITIES_MAGIC: i32 = 0x5152_5431;
 
-/// It understands [`super::Packet::HandOver`].
-const HANDS_OVER: i32 = 1;
+/// It understands [`super::Packet::Transfer`].
+const SUPPORTS_TRANSFER: i32 = 1;
 
 /// It understands [`super::Packet::Heartbeat`].
 const HEARTBEATS: i32 = 2;
 
-/// Passing on the lead; only said to servers that announced to understand it.
+/// Leadership transfer; only said to servers that announced to understand it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HandOver {
+pub enum Transfer {
     /// Leader to successor: lead next, if this is the end of your history.
     Offer(Zxid),
     /// Successor to leader: it leads from here on.
@@ -56,7 +56,7 @@ pub enum HandOver {
     GivesUp,
 }
 
-impl HandOver {
+impl Transfer {
     pub(super) fn parts(self) -> (Zxid, Bytes) {
         let (zxid, step, sid) = match self {
             Self::Offer(zxid) => (zxid, 1, 0),
@@ -112,7 +112,8 @@ impl LearnerInfo {
         w.i32(PROTOCOL_VERSION);
         w.i64(self.config_version);
         let said = |can: bool, what: i32| if can { what } else { 0 };
-        let capabilities = said(self.hands_over, HANDS_OVER) | said(self.heartbeats, HEARTBEATS);
+        let capabilities =
+            said(self.supports_transfer, SUPPORTS_TRANSFER) | said(self.heartbeats, HEARTBEATS);
         if capabilities != 0 {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -137,7 +138,7 @@ impl LearnerInfo {
             accepted_epoch: zxid.epoch(),
             sid,
             config_version,
-            hands_over: capabilities & HANDS_OVER != 0,
+            supports_transfer: capabilities & SUPPORTS_TRANSFER != 0,
             heartbeats: capabilities & HEARTBEATS != 0,
         })
     }

@@ -54,7 +54,7 @@ pub(in crate::kube::checks) fn certificate_expires(bench: &Bench<'_>) -> Result<
     let watch = Watch::start(bench)?;
     let seen = Instant::now();
     let load = Load::start(bench.service()?, "/expiring", WRITERS)?;
-    let lives = bench.zke.lives()?;
+    let instances = bench.zke.instances()?;
     let both = ["warning", "critical"].map(|severity| {
         watch.expected(
             "ZkCertificateExpiring",
@@ -76,8 +76,8 @@ pub(in crate::kube::checks) fn certificate_expires(bench: &Bench<'_>) -> Result<
         ended = watch.ends(expected, renewed, RENEWED_WITHIN)?;
     }
     ensure!(
-        bench.zke.lives()? == lives,
-        "servers were restarted for it: {lives:?}"
+        bench.zke.instances()? == instances,
+        "servers were restarted for it: {instances:?}"
     );
     let writes = nothing_lost(bench, load)?;
     watch.nothing_but(&["ZkCertificateExpiring", "ZkeDegraded"])?;

@@ -44,7 +44,7 @@ struct Query {
     expression: String,
 }
 
-/// Rolls, passes on the lead, loses the leader, refuses a spec and connections, and looks at the queries all the
+/// Rolls, transfers the leadership, loses the leader, refuses a spec and connections, and looks at the queries all the
 /// time: each has to be answered with a number at some time.
 pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
@@ -94,7 +94,7 @@ pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result
         open.is_empty(),
         "no answer to {} of {all} queries:\n{}",
         open.len(),
-        told(&open)
+        reported(&open)
     );
     Ok(format!(
         "{all} queries, all answered within {:.0} s of work; {writes}",
@@ -158,7 +158,7 @@ fn queries(bench: &Bench<'_>) -> Result<Vec<Query>> {
     Ok(all)
 }
 
-fn told(open: &[Query]) -> String {
+fn reported(open: &[Query]) -> String {
     let lines: Vec<String> = open
         .iter()
         .map(|query| format!("  {}: {}", query.place, query.expression))
@@ -197,7 +197,7 @@ fn look_until(
             return Ok(());
         }
         std::thread::sleep(LOOK_PAUSE);
-        Err(format!("no answer yet to\n{}", told(open)))
+        Err(format!("no answer yet to\n{}", reported(open)))
     })
 }
 

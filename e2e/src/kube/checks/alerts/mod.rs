@@ -246,7 +246,7 @@ fn node(bench: &Bench<'_>, pod: &Value) -> Result<Node> {
 }
 
 /// Kills the server in a pod, and waits until its container runs and serves again. A pod that is deleted, even
-/// by force, has the time to pass on the lead.
+/// by force, has the time to transfer the leadership.
 fn kill_server(bench: &Bench<'_>, name: &str) -> Result<()> {
     let before = pod(bench, name)?;
     let id = |pod: &Value| -> Option<String> {

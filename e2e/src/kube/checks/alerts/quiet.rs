@@ -82,7 +82,7 @@ fn size(
     bench.zke.wait_ready(bench.progress, DONE_LIMIT)
 }
 
-/// Passes on the lead to each voter in turn, by the plugin; how many times.
+/// Transfers the leadership to each voter in turn, by the plugin; how many times.
 fn pass_on(bench: &Bench<'_>) -> Result<usize> {
     let pods = bench.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));

@@ -14,9 +14,9 @@ use crate::kube::checks::faults::check_writes;
 use crate::kube::checks::plugin::plugin;
 use crate::kube::checks::refusals::set;
 use crate::kube::checks::{Bench, READY_LIMIT};
+use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::locks::Locks;
-use crate::kube::reach;
 use crate::kube::s3::{S3, StoreFault};
 use crate::kube::zke::Zke;
 
@@ -64,10 +64,10 @@ pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> 
         case.store.fail(case.fault)?;
     }
     let failed = Instant::now();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for case in &cases {
         watch.fires(&case.alert(&watch), failed, NOTICED_LIMIT + ALERT_FOR)?;
-        told.push(case.condition()?);
+        reported.push(case.condition()?);
     }
     thread::sleep(FAULT_TIME.saturating_sub(failed.elapsed()));
 
@@ -80,16 +80,16 @@ pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> 
         let gap = case.load.longest_gap_since(began);
         ensure!(gap < GAP_LIMIT, "{}: no write for {gap:?}", case.zke.name);
     }
-    told.push(format!(
+    reported.push(format!(
         "all alerts ended within {:.0} s",
         repaired.elapsed().as_secs_f32()
     ));
     watch.nothing_but(&["ZkBackupFailing"])?;
-    told.extend(locks.map(Locks::finish).transpose()?);
+    reported.extend(locks.map(Locks::finish).transpose()?);
     for case in cases {
-        told.push(case.has_caught_up(bench)?);
+        reported.push(case.has_caught_up(bench)?);
     }
-    Ok(told.join("\n      "))
+    Ok(reported.join("\n      "))
 }
 
 impl<'a> Case<'a> {
@@ -137,7 +137,7 @@ impl<'a> Case<'a> {
         delete(zke)?;
         begin(zke, 1, &self.place)?;
         zke.wait_ready(bench.progress, READY_LIMIT)?;
-        check_writes(&mut reach::client(zke.client_address()?)?, &written)?;
+        check_writes(&mut connect::client(zke.client_address()?)?, &written)?;
         delete(zke)?;
         Ok(format!(
             "{:?}: all {} writes restored",

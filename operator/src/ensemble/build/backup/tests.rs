@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::crd::{Bootstrap, FromBackup};
-use crate::ensemble::build::{Claims, Resources, Stamps, build};
+use crate::ensemble::build::{Claims, ConfigHashes, Resources, build};
 use crate::ensemble::validate::{ValidatedEnsemble, validate};
 use crate::ensemble::zones::Zones;
 use crate::fixtures::{
@@ -12,8 +12,8 @@ use crate::fixtures::{
 
 fn built(ensemble: &ValidatedEnsemble) -> Resources {
     let (members, claims) = (ensemble.founders(), Claims::wanted(ensemble));
-    let (stamps, zones) = (Stamps::default(), Zones::default());
-    build(ensemble, &members, 3, &claims, &stamps, &zones)
+    let (config_hashes, zones) = (ConfigHashes::default(), Zones::default());
+    build(ensemble, &members, 3, &claims, &config_hashes, &zones)
 }
 
 fn with_volume(volume: Value) -> ValidatedEnsemble {

@@ -60,7 +60,7 @@ fn restored(ensemble: &ValidatedEnsemble) -> Observed {
 fn the_first_server_begins_with_what_was_restored() {
     let ensemble = valid_from_backup(3);
     let observed = restored(&ensemble);
-    assert_eq!(plan(&ensemble, &observed, now()).slots, 1);
+    assert_eq!(plan(&ensemble, &observed, now()).voter_replicas, 1);
     assert_eq!(
         step(&ensemble, &observed),
         "bootstrapping the ensemble: demo-voter-0 may vote with the restored backup"
@@ -103,11 +103,11 @@ fn a_backup_does_not_replace_newer_data_on_other_volumes() {
     observed.volumes.insert(2, volume(&ensemble, 2));
     let planned = plan(&ensemble, &observed, now());
     assert_eq!(planned.step, None);
-    let told = planned
+    let reported = planned
         .conditions
         .iter()
         .any(|c| c.message.contains("data-demo-voter-1"));
-    assert!(told, "{:?}", planned.conditions);
+    assert!(reported, "{:?}", planned.conditions);
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_win
     observed.voter_mut(1).restores = true;
     let planned = plan(&ensemble, &observed, now());
     assert_eq!(
-        (planned.slots, planned.step),
+        (planned.voter_replicas, planned.step),
         (3, None),
         "objects come first"
     );

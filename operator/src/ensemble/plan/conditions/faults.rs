@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Facts, Truth, Verdict, shorten};
+use super::{Condition, ConditionStatus, Facts, shorten};
 use crate::crd::{MemberState, condition_type};
 use crate::ensemble::build::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::ensemble::observe::{Fault, ServerPod};
@@ -100,7 +100,7 @@ impl Facts<'_> {
     }
 
     /// What the first of them means for Degraded.
-    pub(super) fn fault(&self) -> Option<Verdict> {
+    pub(super) fn fault(&self) -> Option<Condition> {
         let (_, fault) = self.faulty()?;
         let reason = match fault {
             Fault::Image => "ImageNotPulled",
@@ -110,9 +110,9 @@ impl Facts<'_> {
             Fault::Place => "NoNodeFits",
         };
         let message = self.missing_text();
-        Some(Verdict::new(
+        Some(Condition::new(
             condition_type::DEGRADED,
-            Truth::True,
+            ConditionStatus::True,
             reason,
             message,
         ))

@@ -1,25 +1,25 @@
 //! What is being done, and what is awaited.
 
-use super::{DATA_LOST, Facts, Truth, Verdict, counted};
+use super::{Condition, ConditionStatus, DATA_LOST, Facts, counted};
 use crate::crd::{Operation, condition_type, operation_type};
 use crate::ensemble::plan::{
     Forming, Growth, PROGRESS_DEADLINE_S, Rollout, Scaling, Settings, Step,
 };
 
 impl Facts<'_> {
-    pub(super) fn progressing(&self, step: Option<&Step>) -> Verdict {
-        let verdict = |truth, reason, message: String| {
-            Verdict::new(condition_type::PROGRESSING, truth, reason, message)
+    pub(super) fn progressing(&self, step: Option<&Step>) -> Condition {
+        let condition = |status, reason, message: String| {
+            Condition::new(condition_type::PROGRESSING, status, reason, message)
         };
         if self.ensemble.suspend {
             let message = "spec.suspend is set, so the operator changes nothing".to_owned();
-            return verdict(Truth::False, "Suspended", message);
+            return condition(ConditionStatus::False, "Suspended", message);
         }
         if let Some(step) = step {
-            return verdict(Truth::True, step.reason(), step.text());
+            return condition(ConditionStatus::True, step.reason(), step.text());
         }
         if let Some(lost) = self.data_lost() {
-            return verdict(Truth::False, DATA_LOST, lost);
+            return condition(ConditionStatus::False, DATA_LOST, lost);
         }
         if let Some(pod) = self.stalled() {
             let message = format!(
@@ -29,52 +29,60 @@ impl Facts<'_> {
                 PROGRESS_DEADLINE_S / 60,
                 self.missing_text()
             );
-            return verdict(Truth::False, "DeadlineExceeded", message);
+            return condition(ConditionStatus::False, "DeadlineExceeded", message);
         }
-        let moves = self.pods_progressing(&verdict);
-        if let Some(progressing) = moves.or_else(|| self.members_progressing(&verdict)) {
+        let moves = self.pods_progressing(&condition);
+        if let Some(progressing) = moves.or_else(|| self.members_progressing(&condition)) {
             return progressing;
         }
         if let Forming::Waits(why) = self.forming {
-            return verdict(Truth::True, "Forming", self.with_faults(why));
+            return condition(ConditionStatus::True, "Forming", self.with_faults(why));
         }
         if self.serving() < self.voters() {
-            return verdict(Truth::True, "WaitingForVoters", self.missing_text());
+            return condition(
+                ConditionStatus::True,
+                "WaitingForVoters",
+                self.missing_text(),
+            );
         }
         if self.quorum.leader.is_none() {
             let message = "waiting for a leader".to_owned();
-            return verdict(Truth::True, "WaitingForLeader", message);
+            return condition(ConditionStatus::True, "WaitingForLeader", message);
         }
-        let moves = self.observers_progressing(&verdict);
+        let moves = self.observers_progressing(&condition);
         let moves = moves
             .or_else(|| self.settings(condition_type::PROGRESSING))
             .or_else(|| self.volumes(condition_type::PROGRESSING));
         if let Some(progressing) = moves {
             return progressing;
         }
-        verdict(Truth::False, "Converged", "nothing to do".to_owned())
+        condition(
+            ConditionStatus::False,
+            "Converged",
+            "nothing to do".to_owned(),
+        )
     }
 
     /// What is being done about the pods of voters.
     fn pods_progressing(
         &self,
-        verdict: &impl Fn(Truth, &'static str, String) -> Verdict,
-    ) -> Option<Verdict> {
+        condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
+    ) -> Option<Condition> {
         match self.rollout {
             Rollout::ObjectsPending if self.observed.is_new() => {
                 let voters = usize::from(self.ensemble.formation.voters);
                 let message = format!("creating {}", counted(voters, "voter"));
-                Some(verdict(Truth::True, "Creating", message))
+                Some(condition(ConditionStatus::True, "Creating", message))
             }
             Rollout::ObjectsPending => {
                 let message =
                     "writing the new spec to the StatefulSet and other objects".to_owned();
-                Some(verdict(Truth::True, "UpdatingObjects", message))
+                Some(condition(ConditionStatus::True, "UpdatingObjects", message))
             }
             Rollout::Outdated { ids, hold } => {
                 let (reason, hold) = self.held_by(hold.as_deref());
                 let message = format!("{} to restart; {hold}", counted(ids.len(), "voter"));
-                Some(verdict(Truth::True, reason, message))
+                Some(condition(ConditionStatus::True, reason, message))
             }
             Rollout::Done => None,
         }
@@ -91,23 +99,23 @@ impl Facts<'_> {
     /// What is being done about the members.
     fn members_progressing(
         &self,
-        verdict: &impl Fn(Truth, &'static str, String) -> Verdict,
-    ) -> Option<Verdict> {
+        condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
+    ) -> Option<Condition> {
         match self.scaling {
             Scaling::Up { missing, hold } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = format!("{} to add; {hold}", counted(*missing, "voter"));
-                Some(verdict(Truth::True, "ScalingUp", message))
+                Some(condition(ConditionStatus::True, "ScalingUp", message))
             }
             Scaling::Replacing { number, hold } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = format!("{} to be replaced; {hold}", counted(*number, "voter"));
-                Some(verdict(Truth::True, "ReplacingVoter", message))
+                Some(condition(ConditionStatus::True, "ReplacingVoter", message))
             }
-            Scaling::Down { surplus, hold } => {
+            Scaling::Down { to_prune, hold } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
-                let message = format!("{} to remove; {hold}", counted(*surplus, "voter"));
-                Some(verdict(Truth::True, "ScalingDown", message))
+                let message = format!("{} to remove; {hold}", counted(*to_prune, "voter"));
+                Some(condition(ConditionStatus::True, "ScalingDown", message))
             }
             Scaling::Done => None,
         }
@@ -116,12 +124,12 @@ impl Facts<'_> {
     /// What is being done about the observers.
     fn observers_progressing(
         &self,
-        verdict: &impl Fn(Truth, &'static str, String) -> Verdict,
-    ) -> Option<Verdict> {
+        condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
+    ) -> Option<Condition> {
         let observers = self.observers;
         if observers.objects_pending {
             let message = "writing the StatefulSets of observers".to_owned();
-            return Some(verdict(Truth::True, "UpdatingObjects", message));
+            return Some(condition(ConditionStatus::True, "UpdatingObjects", message));
         }
         if observers.outdated > 0 {
             let (reason, hold) = self.held_by(observers.hold.as_deref());
@@ -129,15 +137,19 @@ impl Facts<'_> {
                 "{} to restart; {hold}",
                 counted(observers.outdated, "observer")
             );
-            return Some(verdict(Truth::True, reason, message));
+            return Some(condition(ConditionStatus::True, reason, message));
         }
         if observers.serving < observers.wanted {
             let message = self.missing_text();
-            return Some(verdict(Truth::True, "WaitingForObservers", message));
+            return Some(condition(
+                ConditionStatus::True,
+                "WaitingForObservers",
+                message,
+            ));
         }
-        (observers.surplus > 0).then(|| {
-            let message = format!("{} to remove", counted(observers.surplus, "observer"));
-            verdict(Truth::True, "ScalingDown", message)
+        (observers.to_prune > 0).then(|| {
+            let message = format!("{} to remove", counted(observers.to_prune, "observer"));
+            condition(ConditionStatus::True, "ScalingDown", message)
         })
     }
 
@@ -149,7 +161,7 @@ impl Facts<'_> {
 
     /// What is being done, for the status, which knows since when.
     pub(in crate::ensemble::plan) fn operation(&self, step: Option<&Step>) -> Option<Operation> {
-        let verdict = self.progressing(step);
+        let condition = self.progressing(step);
         let kind = match (self.forming, self.rollout, self.scaling) {
             (Forming::Waits(_) | Forming::Goes, _, _) => operation_type::FORMING,
             (_, Rollout::Outdated { .. }, _) => operation_type::ROLLING_UPDATE,
@@ -163,7 +175,7 @@ impl Facts<'_> {
         };
         Some(Operation {
             kind: kind.to_owned(),
-            step: verdict.message,
+            step: condition.message,
             started_at: None,
         })
     }

@@ -3,14 +3,14 @@
 use crate::crd::condition_type::{DEGRADED, READY};
 use crate::ensemble::observe::{Fault, Observed, ServerPod};
 use crate::ensemble::plan::plan;
-use crate::ensemble::plan::tests::verdict;
+use crate::ensemble::plan::tests::condition;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{healthy, now, valid, valid_with_observers, valid_with_tls};
 
 #[track_caller]
 fn says(ensemble: &ValidatedEnsemble, observed: &Observed, kind: &str, words: &str) {
     let plan = plan(ensemble, observed, now());
-    let message = &verdict(&plan, kind).message;
+    let message = &condition(&plan, kind).message;
     assert!(message.contains(words), "{message}");
 }
 
@@ -18,8 +18,8 @@ fn says(ensemble: &ValidatedEnsemble, observed: &Observed, kind: &str, words: &s
 fn a_certificate_that_the_operator_is_about_to_make_is_no_fault() {
     let ensemble = valid_with_tls(None);
     let plan = plan(&ensemble, &healthy(&ensemble, 2), now());
-    assert_eq!(verdict(&plan, "CertificatesValid").reason, "Issuing");
-    assert_eq!(verdict(&plan, DEGRADED).reason, "AsExpected");
+    assert_eq!(condition(&plan, "CertificatesValid").reason, "Issuing");
+    assert_eq!(condition(&plan, DEGRADED).reason, "AsExpected");
 }
 
 #[test]

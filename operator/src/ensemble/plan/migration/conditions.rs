@@ -8,7 +8,7 @@ use crate::crd::{
     MigrationStage, MigrationState, MigrationStatus, Operation, condition_type, operation_type,
 };
 use crate::ensemble::certificates;
-use crate::ensemble::plan::{START_GRACE_S, Truth, Verdict, seconds_since, serves};
+use crate::ensemble::plan::{Condition, ConditionStatus, START_GRACE_S, seconds_since, serves};
 
 /// All conditions, and the operation.
 pub(super) fn of(
@@ -16,7 +16,7 @@ pub(super) fn of(
     record: &MigrationStatus,
     next: &Next,
     now: Timestamp,
-) -> (Vec<Verdict>, Option<Operation>) {
+) -> (Vec<Condition>, Option<Operation>) {
     let progressing = progressing(voters, record, next);
     // As in a bootstrap, the new servers have no quorum of their own, and alerts must not count them as if they had.
     let operation = (record.state != MigrationState::Switched).then(|| Operation {
@@ -31,15 +31,15 @@ pub(super) fn of(
         progressing,
         degraded(voters, now),
         disruption_safe(voters),
-        Verdict::new(
+        Condition::new(
             condition_type::ZONE_FAULT_TOLERANT,
-            Truth::Unknown,
+            ConditionStatus::Unknown,
             "Migrating",
             zones,
         ),
     ];
     let seen = voters.observed.certificates.as_ref();
-    let certificates = certificates::verdict(voters.ensemble, seen, now);
+    let certificates = certificates::condition(voters.ensemble, seen, now);
     (always.into_iter().chain(certificates).collect(), operation)
 }
 
@@ -49,45 +49,53 @@ fn troubles(voters: &Voters<'_>) -> Vec<String> {
     ids.filter_map(|id| voters.trouble_of_new(*id)).collect()
 }
 
-fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Verdict) -> Verdict {
-    let verdict = |truth, reason, message: String| {
-        Verdict::new(condition_type::READY, truth, reason, message)
+fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Condition) -> Condition {
+    let condition = |status, reason, message: String| {
+        Condition::new(condition_type::READY, status, reason, message)
     };
     let troubles = troubles(voters);
     let mut pods = voters.observed.voters.values();
-    if progressing.truth == Truth::True {
-        verdict(
-            Truth::False,
+    if progressing.status == ConditionStatus::True {
+        condition(
+            ConditionStatus::False,
             record.state.as_str(),
             progressing.message.clone(),
         )
     } else if !troubles.is_empty() {
-        verdict(Truth::False, "VotersNotServing", troubles.join("; "))
+        condition(
+            ConditionStatus::False,
+            "VotersNotServing",
+            troubles.join("; "),
+        )
     } else if let Some(pod) = pods.find(|pod| pod.ready_since.is_none()) {
         let message = format!("waiting for the readiness probe of {}", pod.pod);
-        verdict(Truth::False, "VotersNotReady", message)
+        condition(ConditionStatus::False, "VotersNotReady", message)
     } else {
-        verdict(Truth::True, progressing.reason, progressing.message.clone())
+        condition(
+            ConditionStatus::True,
+            progressing.reason,
+            progressing.message.clone(),
+        )
     }
 }
 
-fn quorum_available(voters: &Voters<'_>) -> Verdict {
+fn quorum_available(voters: &Voters<'_>) -> Condition {
     let kind = condition_type::QUORUM_AVAILABLE;
     let Some(id) = voters.leader() else {
         let message = format!("no server has a leader; {}", voters.absent().join("; "));
-        return Verdict::new(kind, Truth::False, "NoLeader", message);
+        return Condition::new(kind, ConditionStatus::False, "NoLeader", message);
     };
     let pod = match voters.new_votes(id) {
         true => voters.ensemble.pod_of(id),
         false => voters.spec.pod_of(id),
     };
     let message = format!("{pod} is the leader, with a quorum");
-    Verdict::new(kind, Truth::True, "QuorumHealthy", message)
+    Condition::new(kind, ConditionStatus::True, "QuorumHealthy", message)
 }
 
-fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Verdict {
-    let verdict = |truth, reason, message: String| {
-        Verdict::new(condition_type::PROGRESSING, truth, reason, message)
+fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Condition {
+    let condition = |status, reason, message: String| {
+        Condition::new(condition_type::PROGRESSING, status, reason, message)
     };
     let (name, set, reason) = (
         &voters.ensemble.name,
@@ -97,29 +105,29 @@ fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Ve
     match (next, record.state) {
         _ if voters.ensemble.suspend => {
             let message = "spec.suspend is set, so the operator changes nothing".to_owned();
-            verdict(Truth::False, "Suspended", message)
+            condition(ConditionStatus::False, "Suspended", message)
         }
-        (Ok(Some(step)), _) => verdict(Truth::True, step.reason(), step.text()),
-        (Err(awaited), _) => verdict(Truth::True, reason, awaited.clone()),
+        (Ok(Some(step)), _) => condition(ConditionStatus::True, step.reason(), step.text()),
+        (Err(awaited), _) => condition(ConditionStatus::True, reason, awaited.clone()),
         (Ok(None), MigrationState::Following) => {
             let message = format!(
                 "the new servers follow {set} without a vote; to switch, run kubectl quorate migrate {name}"
             );
-            verdict(Truth::False, reason, message)
+            condition(ConditionStatus::False, reason, message)
         }
         (Ok(None), MigrationState::Switched) => {
             let message = format!(
                 "the new servers have all votes; run kubectl quorate migrate {name} with --finish, or with --back"
             );
-            verdict(Truth::False, reason, message)
+            condition(ConditionStatus::False, reason, message)
         }
-        (Ok(None), _) => verdict(Truth::True, reason, voters.absent().join("; ")),
+        (Ok(None), _) => condition(ConditionStatus::True, reason, voters.absent().join("; ")),
     }
 }
 
-fn degraded(voters: &Voters<'_>, now: Timestamp) -> Verdict {
-    let verdict = |truth, reason, message: String| {
-        Verdict::new(condition_type::DEGRADED, truth, reason, message)
+fn degraded(voters: &Voters<'_>, now: Timestamp) -> Condition {
+    let condition = |status, reason, message: String| {
+        Condition::new(condition_type::DEGRADED, status, reason, message)
     };
     let mut ids = voters.ids.iter().copied();
     if let Some(id) = ids.find(|id| voters.new_votes(*id) && voters.old_runs(*id)) {
@@ -129,38 +137,55 @@ fn degraded(voters: &Voters<'_>, now: Timestamp) -> Verdict {
             voters.ensemble.pod_of(id),
             voters.spec.set
         );
-        return verdict(Truth::True, "OldServerRunning", message);
+        return condition(ConditionStatus::True, "OldServerRunning", message);
     }
     let is_wanted = voters.stage() != MigrationStage::Follow || !voters.moved.is_empty();
     let obstacles = voters.obstacles();
     if is_wanted && !obstacles.is_empty() {
-        return verdict(Truth::True, "MigrationBlocked", obstacles.join("; "));
+        return condition(
+            ConditionStatus::True,
+            "MigrationBlocked",
+            obstacles.join("; "),
+        );
     }
     let pods = || voters.observed.voters.values();
     if pods().any(|pod| pod.crashing) {
-        return verdict(Truth::True, "VoterCrashing", troubles(voters).join("; "));
+        return condition(
+            ConditionStatus::True,
+            "VoterCrashing",
+            troubles(voters).join("; "),
+        );
     }
     let is_late = |since: Timestamp| seconds_since(since, now) > START_GRACE_S;
     if pods().any(|pod| !serves(pod) && pod.unready_since.is_some_and(is_late)) {
-        return verdict(
-            Truth::True,
+        return condition(
+            ConditionStatus::True,
             "VotersUnavailable",
             troubles(voters).join("; "),
         );
     }
-    verdict(Truth::False, "AsExpected", "nothing is wrong".to_owned())
+    condition(
+        ConditionStatus::False,
+        "AsExpected",
+        "nothing is wrong".to_owned(),
+    )
 }
 
-fn disruption_safe(voters: &Voters<'_>) -> Verdict {
+fn disruption_safe(voters: &Voters<'_>) -> Condition {
     let kind = condition_type::DISRUPTION_SAFE;
     let absent = voters.absent();
     if !voters.moved.is_empty() && voters.moved != voters.ids {
         let message = "votes are moving, and the disruption budgets of the old and the new pods each count only some";
-        Verdict::new(kind, Truth::False, "Migrating", message)
+        Condition::new(kind, ConditionStatus::False, "Migrating", message)
     } else if absent.is_empty() {
         let message = "one voter may stop without the loss of the quorum";
-        Verdict::new(kind, Truth::True, "OneVoterMayLeave", message)
+        Condition::new(kind, ConditionStatus::True, "OneVoterMayLeave", message)
     } else {
-        Verdict::new(kind, Truth::False, "NoVoterMayLeave", absent.join("; "))
+        Condition::new(
+            kind,
+            ConditionStatus::False,
+            "NoVoterMayLeave",
+            absent.join("; "),
+        )
     }
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::crd::condition_type;
 use crate::ensemble::migration::{OldPod, OldSet};
-use crate::ensemble::plan::tests::verdict;
-use crate::ensemble::plan::walks::dice::Dice;
+use crate::ensemble::plan::random_tests::dice::Dice;
+use crate::ensemble::plan::tests::condition;
 use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};
 use crate::members::{ConfigVersion, OldReport, ReportedMigration};
 
@@ -18,7 +18,7 @@ const STAGES: [MigrationStage; 2] = [MigrationStage::Follow, MigrationStage::Swi
 /// The process and the disk of a new server.
 #[derive(Clone, Debug, Default)]
 struct New {
-    life: u32,
+    instance_id: u32,
     is_down: bool,
     votes: bool,
     votes_on_disk: bool,
@@ -29,7 +29,7 @@ struct New {
 impl New {
     fn restart(&mut self) {
         *self = Self {
-            life: self.life + 1,
+            instance_id: self.instance_id + 1,
             votes: self.votes_on_disk,
             votes_on_disk: self.votes_on_disk,
             ..Self::default()
@@ -92,7 +92,7 @@ impl World {
             let report = &mut observed.voter_mut(*id).report;
             let said = report.as_mut().unwrap();
             let restarts = new.votes != new.votes_on_disk;
-            said.life = new.life.to_string();
+            said.instance_id = new.instance_id.to_string();
             said.config.version = ConfigVersion(self.is_finished.into());
             said.migration = (!self.is_finished).then(|| ReportedMigration {
                 server_id: *id,
@@ -149,7 +149,8 @@ impl World {
             } => {
                 let id = server.server_id;
                 let new = self.new.get_mut(&id).unwrap();
-                let is_meant = new.life.to_string() == server.life && new.generation <= *generation;
+                let is_meant = new.instance_id.to_string() == server.instance_id
+                    && new.generation <= *generation;
                 if !is_meant || new.is_down || new.votes != new.votes_on_disk {
                     return;
                 }
@@ -204,7 +205,7 @@ impl World {
     }
 
     /// Goes on without faults until the migration rests in this state; returns the steps.
-    fn reach(&mut self, state: MigrationState, dice: &mut Dice) -> Vec<String> {
+    fn run_to(&mut self, state: MigrationState, dice: &mut Dice) -> Vec<String> {
         let mut steps = Vec::new();
         for _ in 0..500 {
             let plan = self.look();
@@ -222,7 +223,7 @@ impl World {
 #[test]
 fn votes_move_one_at_a_time_the_leader_last_and_back() {
     let (mut world, dice) = (World::new(3, 2), &mut Dice::new(1));
-    assert_eq!(world.reach(MigrationState::Following, dice), [""; 0]);
+    assert_eq!(world.run_to(MigrationState::Following, dice), [""; 0]);
     world.want(MigrationStage::Switch);
     let there = [
         "scaling StatefulSet zookeeper to the pods zookeeper-0, zookeeper-1",
@@ -232,9 +233,9 @@ fn votes_move_one_at_a_time_the_leader_last_and_back() {
         "scaling StatefulSet zookeeper to no pods",
         "giving demo-voter-1 the vote of zookeeper-1",
     ];
-    assert_eq!(world.reach(MigrationState::Switched, dice), there);
+    assert_eq!(world.run_to(MigrationState::Switched, dice), there);
     world.want(MigrationStage::Follow);
-    let back = world.reach(MigrationState::Following, dice);
+    let back = world.run_to(MigrationState::Following, dice);
     let first = [
         "taking the vote from demo-voter-2, for zookeeper-2",
         "making sure through demo-voter-2 that zookeeper-2 may start with its outdated data",
@@ -287,7 +288,7 @@ fn an_id_never_has_two_voters_and_every_stage_is_reached() {
             (MigrationStage::Finish, MigrationState::Finished, 0),
         ] {
             world.want(stage);
-            world.reach(state, dice);
+            world.run_to(state, dice);
             world.check(seed);
             assert_eq!(world.old.len(), usize::from(old), "seed {seed}");
         }
@@ -302,10 +303,10 @@ fn old_servers_that_somebody_starts_are_stopped_again() {
         (MigrationStage::Finish, MigrationState::Finished),
     ] {
         world.want(stage);
-        world.reach(state, dice);
+        world.run_to(state, dice);
         world.set.ids = (1..=3).collect();
         let plan = world.look();
-        let is_named = verdict(&plan, condition_type::DEGRADED).reason == "OldServerRunning";
+        let is_named = condition(&plan, condition_type::DEGRADED).reason == "OldServerRunning";
         assert_eq!(is_named, state == MigrationState::Switched);
         world.take(&plan.step.unwrap());
         assert_eq!(world.set.ids, BTreeSet::new());
@@ -316,7 +317,7 @@ fn old_servers_that_somebody_starts_are_stopped_again() {
 fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
     let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
     world.want(MigrationStage::Switch);
-    world.reach(MigrationState::Switched, dice);
+    world.run_to(MigrationState::Switched, dice);
     world.spec().record = None;
     world.want(MigrationStage::Follow);
     world.new.get_mut(&3).unwrap().is_down = true;
@@ -325,7 +326,7 @@ fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
         (plan.step, plan.migration.unwrap().moved),
         (None, vec![1, 2])
     );
-    world.reach(MigrationState::Following, dice);
+    world.run_to(MigrationState::Following, dice);
     world.check(0);
 }
 
@@ -333,7 +334,7 @@ fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
 fn there_is_no_way_back_once_the_last_reconfiguration_may_be_under_way() {
     let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
     world.want(MigrationStage::Switch);
-    world.reach(MigrationState::Switched, dice);
+    world.run_to(MigrationState::Switched, dice);
     for stage in [MigrationStage::Finish, MigrationStage::Follow] {
         world.want(stage);
         assert!(matches!(
@@ -381,7 +382,7 @@ fn nothing_is_stopped_while_something_is_in_the_way() {
         change(&mut world);
         world.want(MigrationStage::Switch);
         let plan = world.look();
-        let said = &verdict(&plan, condition_type::PROGRESSING).message;
+        let said = &condition(&plan, condition_type::PROGRESSING).message;
         assert!(said.contains(words), "{said}");
         assert_eq!((plan.step, plan.migration.unwrap().moved), (None, vec![]));
     }

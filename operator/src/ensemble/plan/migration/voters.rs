@@ -246,7 +246,7 @@ impl<'a> Voters<'a> {
             server_id: id,
             pod,
             ip,
-            life: report.life.clone(),
+            instance_id: report.instance_id.clone(),
         };
         Ok((place, report))
     }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::crd::condition_type::QUORUM_AVAILABLE;
 use crate::ensemble::plan::Plan;
-use crate::ensemble::plan::tests::{verdict, without_data};
+use crate::ensemble::plan::tests::{condition, without_data};
 use crate::fixtures::{healthy, now, valid};
 
 const FROM_2: &str = "from=demo-voter-1 zxid=0x100000005 at=1";
@@ -43,15 +43,15 @@ fn lost() -> Observed {
 }
 
 #[test]
-fn the_loss_is_told_with_the_command() {
-    let message = verdict(&planned(&valid(3), &lost()), QUORUM_AVAILABLE)
+fn the_loss_is_reported_with_the_command() {
+    let message = condition(&planned(&valid(3), &lost()), QUORUM_AVAILABLE)
         .message
         .clone();
     assert!(
         message.contains("kubectl quorate recover demo -n default"),
         "{message}"
     );
-    let message = verdict(
+    let message = condition(
         &planned(&valid(3), &without_data(&[1, 2, 3])),
         QUORUM_AVAILABLE,
     )
@@ -67,7 +67,7 @@ fn the_survivor_gets_the_only_vote_and_is_restarted_once_that_is_on_record() {
     assert_eq!(first.step, None, "it is on record first");
     assert_eq!(first.members.voters, [2].into());
     assert_eq!(first.members.version.0, 0x1_0001_0000_0000);
-    assert_eq!(first.slots, 3, "the others keep their pods");
+    assert_eq!(first.voter_replicas, 3, "the others keep their pods");
     let record = first.recovery.clone().unwrap();
     assert_eq!(record.from.as_deref(), Some("demo-voter-1"));
     assert_eq!(record.zxid.as_deref(), Some("0x100000005"));

@@ -1,8 +1,8 @@
 //! When voters come and go, and when the pods of former ones do.
 
 use super::*;
-use crate::ensemble::plan::complaints::{formed, with_joiner};
 use crate::ensemble::plan::plan as whole;
+use crate::ensemble::plan::regressions::{formed, with_joiner};
 use crate::ensemble::plan::tests::said;
 use crate::fixtures::{healthy, now, valid};
 use crate::members::{ConfigVersion, MemberReport};
@@ -31,7 +31,7 @@ fn pods_of_former_voters_stay_until_nobody_needs_them() {
     report(&mut joining, 5).serving = false;
     let mut stopping = shrunk(&[1, 2, 3, 4]);
     stopping.voter_mut(5).terminating = true;
-    for (name, observed, slots, why) in [
+    for (name, observed, voter_replicas, why) in [
         ("all have the config", shrunk(&all), 3, "in progress"),
         (
             "a quorum has it, and one is silent",
@@ -62,39 +62,43 @@ fn pods_of_former_voters_stay_until_nobody_needs_them() {
     ] {
         let plan = whole(&formed(5, 3), &observed, now());
         let expected = format!("2 voters to remove; {why}");
-        assert_eq!((plan.slots, said(&plan)), (slots, expected), "{name}");
+        assert_eq!(
+            (plan.voter_replicas, said(&plan)),
+            (voter_replicas, expected),
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn a_voter_goes_when_those_that_stay_are_a_quorum() {
     let rest = || healthy(&valid(3), 1);
-    let told = |observed: Observed| said(&whole(&formed(3, 1), &observed, now()));
+    let reported = |observed: Observed| said(&whole(&formed(3, 1), &observed, now()));
     let goes = "removing demo-voter-2 from the voters";
-    assert_eq!(told(rest()), goes);
+    assert_eq!(reported(rest()), goes);
     assert_eq!(
-        told(rest().starting(2, 5)),
+        reported(rest().starting(2, 5)),
         "2 voters to remove; only 1 of the 2 remaining voters follow the leader, and a quorum needs 2; \
          waiting for demo-voter-1"
     );
     // Nobody is restarted who is about to go.
-    assert_eq!(told(rest().outdated(&[2])), goes);
+    assert_eq!(reported(rest().outdated(&[2])), goes);
 }
 
 #[test]
 fn a_voter_comes_when_the_others_are_there_and_run_with_the_new_spec() {
     let three = valid(3);
-    let told = |change: fn(Observed) -> Observed| {
+    let reported = |change: fn(Observed) -> Observed| {
         let observed = change(with_joiner(healthy(&three, 1), &three, 4, 1));
         said(&whole(&formed(3, 5), &observed, now()))
     };
-    assert_eq!(told(|o| o), "making demo-voter-3 a voter");
+    assert_eq!(reported(|o| o), "making demo-voter-3 a voter");
     assert_eq!(
-        told(|o| o.starting(2, 5)),
+        reported(|o| o.starting(2, 5)),
         "2 voters to add; waiting for demo-voter-1 to follow the leader"
     );
     let restarts = "restarting demo-voter-1 with the new spec";
-    assert_eq!(told(|o| o.outdated(&[2])), restarts);
+    assert_eq!(reported(|o| o.outdated(&[2])), restarts);
 }
 
 #[test]
@@ -102,7 +106,7 @@ fn a_set_that_is_made_again_is_for_the_pods_that_stay() {
     let three = valid(3);
     let mut observed = with_joiner(healthy(&three, 1), &three, 4, 1).leaderless();
     observed.voter_set = None;
-    assert_eq!(whole(&three, &observed, now()).slots, 4);
+    assert_eq!(whole(&three, &observed, now()).voter_replicas, 4);
     observed.voter_mut(4).terminating = true;
-    assert_eq!(whole(&three, &observed, now()).slots, 3);
+    assert_eq!(whole(&three, &observed, now()).voter_replicas, 3);
 }

@@ -20,10 +20,10 @@ fn settings_of(observed: &mut Observed, id: u8) -> &mut Option<ReportedSettings>
     &mut voter.report.as_mut().unwrap().settings
 }
 
-/// Truth, reason and message of a condition.
-fn said<'a>(plan: &'a Plan, kind: &str) -> (Truth, &'static str, &'a str) {
-    let verdict = plan.conditions.iter().find(|v| v.kind == kind).unwrap();
-    (verdict.truth, verdict.reason, &verdict.message)
+/// Status, reason and message of a condition.
+fn said<'a>(plan: &'a Plan, kind: &str) -> (ConditionStatus, &'static str, &'a str) {
+    let condition = plan.conditions.iter().find(|v| v.kind == kind).unwrap();
+    (condition.status, condition.reason, &condition.message)
 }
 
 #[test]
@@ -31,13 +31,22 @@ fn a_setting_that_needs_no_restart_is_waited_for_and_restarts_nobody() {
     let (ensemble, mut observed) = changed(&valid_with_observers(3), "maxClientCnxns");
     let plan = whole(&ensemble, &observed, now());
     assert_eq!(plan.step, None);
-    let (truth, reason, message) = said(&plan, condition_type::PROGRESSING);
-    assert_eq!((truth, reason), (Truth::True, "ChangingSettings"));
+    let (status, reason, message) = said(&plan, condition_type::PROGRESSING);
+    assert_eq!(
+        (status, reason),
+        (ConditionStatus::True, "ChangingSettings")
+    );
     let waits = "waiting for demo-voter-0, demo-voter-1, demo-voter-2, demo-observer-a-0";
     assert!(message.starts_with(waits), "{message}");
     let ready = said(&plan, condition_type::READY);
-    assert_eq!((ready.0, ready.1), (Truth::False, "ChangingSettings"));
-    assert_eq!(said(&plan, condition_type::DEGRADED).0, Truth::False);
+    assert_eq!(
+        (ready.0, ready.1),
+        (ConditionStatus::False, "ChangingSettings")
+    );
+    assert_eq!(
+        said(&plan, condition_type::DEGRADED).0,
+        ConditionStatus::False
+    );
     assert_eq!(plan.operation.unwrap().kind, "ChangingSettings");
     // Each that has taken them is waited for no more, and at the end it is as it was.
     let wanted = settings_revision(&ensemble);
@@ -105,11 +114,19 @@ fn a_spec_that_is_taken_back_is_the_template_of_the_other_pods() {
         .template_fingerprint
         .clone();
     let plan = whole(&ensemble, &observed, now());
-    assert_eq!(plan.stamps, stamps(&ensemble, &observed));
-    assert_eq!(plan.stamps.stamps.len(), 1, "the stamp of before");
+    assert_eq!(plan.config_hashes, config_hashes(&ensemble, &observed));
+    assert_eq!(
+        plan.config_hashes.config_hashes.len(),
+        1,
+        "the stamp of before"
+    );
     let template = |ensemble: &ValidatedEnsemble, observed: &Observed| {
-        let stamps = stamps(ensemble, observed);
-        Some(template_fingerprint(ensemble, Servers::Voters, &stamps))
+        let config_hashes = config_hashes(ensemble, observed);
+        Some(template_fingerprint(
+            ensemble,
+            Servers::Voters,
+            &config_hashes,
+        ))
     };
     let mut broken = ensemble.clone();
     broken.image = "registry.invalid/none:1".to_owned();
@@ -140,7 +157,7 @@ fn servers_that_take_no_settings_are_restarted() {
     assert!(!rollout(&ensemble, &observed.clone().silent(1)));
     let mut outdated = observed.outdated(&[1]);
     *settings_of(&mut outdated, 1) = None;
-    assert_eq!(stamps(&ensemble, &outdated).stamps.len(), 1);
+    assert_eq!(config_hashes(&ensemble, &outdated).config_hashes.len(), 1);
 }
 
 #[test]
@@ -155,7 +172,10 @@ fn what_a_server_refuses_is_said_and_stops_restarts_of_those_that_work() {
     // That of an earlier file is none of these settings.
     refuses(&mut observed, "another");
     let plan = whole(&ensemble, &observed, now());
-    assert_eq!(said(&plan, condition_type::DEGRADED).0, Truth::False);
+    assert_eq!(
+        said(&plan, condition_type::DEGRADED).0,
+        ConditionStatus::False
+    );
     refuses(&mut observed, &settings_revision(&ensemble));
     let plan = whole(&ensemble, &observed, now());
     for kind in [
@@ -163,9 +183,9 @@ fn what_a_server_refuses_is_said_and_stops_restarts_of_those_that_work() {
         condition_type::READY,
         condition_type::PROGRESSING,
     ] {
-        let (truth, reason, message) = said(&plan, kind);
+        let (status, reason, message) = said(&plan, kind);
         assert_eq!(
-            (truth == Truth::True, reason),
+            (status == ConditionStatus::True, reason),
             (kind == "Degraded", "SettingsRefused")
         );
         let who = "demo-voter-1 refuses its settings: zoo.cfg:9: maxCnxns=x: not a whole number;";
@@ -209,8 +229,8 @@ fn servers_that_take_too_long_are_named() {
         let plan = whole(&ensemble, &observed, now());
         let operation = plan.operation.clone().map(|operation| operation.kind);
         assert_eq!(operation.as_deref(), Some("ChangingSettings"));
-        let (truth, reason, message) = said(&plan, condition_type::DEGRADED);
-        (truth == Truth::True).then(|| format!("{reason}: {message}"))
+        let (status, reason, message) = said(&plan, condition_type::DEGRADED);
+        (status == ConditionStatus::True).then(|| format!("{reason}: {message}"))
     };
     assert_eq!(degraded_after("ChangingSettings", TAKEN_WITHIN_S), None);
     assert_eq!(degraded_after("ScalingUp", TAKEN_WITHIN_S + 1), None);
@@ -251,15 +271,17 @@ fn a_newer_operator_restarts_nobody_and_the_next_digest_those_from_an_old_templa
     let mut rotated = ensemble.clone();
     rotated.operator_digest = "quorate-operator:another".to_owned();
     let mut observed = healthy(&ensemble, 2);
-    let kept =
-        |ensemble: &ValidatedEnsemble, observed: &Observed| stamps(ensemble, observed).stamps.len();
+    let kept = |ensemble: &ValidatedEnsemble, observed: &Observed| {
+        config_hashes(ensemble, observed).config_hashes.len()
+    };
     assert_eq!(kept(&rotated, &observed), 1);
     let earlier = "a8d8ac3cbdeafcf4".to_owned();
-    let stamp = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template = template_fingerprint(&ensemble, Servers::Voters, &Stamps::from(stamp));
+    let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
+    let template =
+        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::from(config_hash));
     let set = observed.voter_set.as_mut().unwrap();
     set.template_fingerprint = Some(template);
-    set.settings_stamp = Some(earlier);
+    set.settings_hash = Some(earlier);
     assert_eq!(kept(&ensemble, &observed), 1);
     assert_eq!(kept(&rotated, &observed), 0);
 }
@@ -272,15 +294,15 @@ fn pods_with_tls_of_an_earlier_operator_stay_until_something_else_changes_them()
         ..valid_with_observers(3)
     };
     let earlier = |servers: Servers<'_>, set: &mut ServerSet| {
-        let stamp = "a8d8ac3cbdeafcf4".to_owned();
-        let stamps = Stamps::from(BTreeMap::from([(
+        let config_hash = "a8d8ac3cbdeafcf4".to_owned();
+        let config_hashes = ConfigHashes::from(BTreeMap::from([(
             servers.set_name(&ensemble),
-            stamp.clone(),
+            config_hash.clone(),
         )]));
-        let fingerprint = template_fingerprint(&ensemble, servers, &stamps);
+        let fingerprint = template_fingerprint(&ensemble, servers, &config_hashes);
         assert_ne!(set.template_fingerprint.as_ref(), Some(&fingerprint));
         set.template_fingerprint = Some(fingerprint);
-        set.settings_stamp = Some(stamp);
+        set.settings_hash = Some(config_hash);
     };
     let mut observed = healthy(&ensemble, 2);
     earlier(Servers::Voters, observed.voter_set.as_mut().unwrap());
@@ -288,10 +310,10 @@ fn pods_with_tls_of_an_earlier_operator_stay_until_something_else_changes_them()
         let found = observed.observers.get_mut(&group.zone).unwrap();
         earlier(Servers::Observers(group), found.set.as_mut().unwrap());
     }
-    assert_eq!(stamps(&ensemble, &observed).stamps.len(), 4);
+    assert_eq!(config_hashes(&ensemble, &observed).config_hashes.len(), 4);
     let mut other = ensemble.clone();
     other.config.insert("snapCount".to_owned(), "7".to_owned());
-    assert_eq!(stamps(&other, &observed).stamps.len(), 0);
+    assert_eq!(config_hashes(&other, &observed).config_hashes.len(), 0);
 }
 
 /// Tainted nodes are no places for voters that must be spread: pods from before that stay until something else
@@ -301,17 +323,18 @@ fn voters_that_must_be_spread_are_not_restarted_by_a_newer_operator() {
     let mut ensemble = valid(3);
     ensemble.spread = crate::crd::Spread::Required;
     let earlier = settings_revision(&ensemble);
-    let stamp = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template = template_fingerprint(&ensemble, Servers::Voters, &Stamps::from(stamp));
+    let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
+    let template =
+        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::from(config_hash));
     let mut observed = healthy(&ensemble, 2);
     let set = observed.voter_set.as_mut().unwrap();
     assert_ne!(set.template_fingerprint.as_ref(), Some(&template));
     set.template_fingerprint = Some(template);
-    set.settings_stamp = Some(earlier);
+    set.settings_hash = Some(earlier);
     let rests = whole(&ensemble, &observed, now());
     assert_eq!((&rests.step, &rests.operation), (&None, &None));
     assert_eq!(said(&rests, condition_type::READY).1, "Converged");
     let mut other = ensemble.clone();
     other.config.insert("snapCount".to_owned(), "7".to_owned());
-    assert!(stamps(&other, &observed).stamps.is_empty());
+    assert!(config_hashes(&other, &observed).config_hashes.is_empty());
 }

@@ -59,9 +59,9 @@ fn check(name: &str, change: impl FnOnce(&mut Observed), expected: &str) {
     assert_eq!(said(&plan), expected, "{name}: {plan:#?}");
 }
 
-fn verdict<'a>(plan: &'a Plan, kind: &str) -> &'a Verdict {
-    let mut verdicts = plan.conditions.iter();
-    verdicts.find(|verdict| verdict.kind == kind).unwrap()
+fn condition<'a>(plan: &'a Plan, kind: &str) -> &'a Condition {
+    let mut conditions = plan.conditions.iter();
+    conditions.find(|condition| condition.kind == kind).unwrap()
 }
 
 #[test]
@@ -106,13 +106,13 @@ fn volumes_grow_one_at_a_time() {
 #[test]
 fn volumes_that_grow_are_progress_and_nothing_wrong() {
     let plan = planned(|o| asks(o, &[1]));
-    for (kind, truth, reason) in [
-        (READY, Truth::False, "GrowingVolumes"),
-        (PROGRESSING, Truth::True, "GrowingVolumes"),
-        (DEGRADED, Truth::False, "AsExpected"),
+    for (kind, status, reason) in [
+        (READY, ConditionStatus::False, "GrowingVolumes"),
+        (PROGRESSING, ConditionStatus::True, "GrowingVolumes"),
+        (DEGRADED, ConditionStatus::False, "AsExpected"),
     ] {
-        let found = verdict(&plan, kind);
-        assert_eq!((found.truth, found.reason), (truth, reason), "{kind}");
+        let found = condition(&plan, kind);
+        assert_eq!((found.status, found.reason), (status, reason), "{kind}");
     }
     assert_eq!(plan.operation.unwrap().kind, "GrowingVolumes");
 }
@@ -154,7 +154,7 @@ fn volumes_that_are_not_used_stay() {
     // One that is used again, or was made in between, follows.
     let again = |o: &mut Observed| {
         former(o);
-        set(o).slots = 4;
+        set(o).voter_replicas = 4;
         let members = larger().founders().voters;
         let pod = voter(&larger(), 4, &members, 2);
         o.voters.insert(4, pod);
@@ -192,13 +192,13 @@ fn what_cannot_grow_is_named_with_the_remedy_and_stops_nothing_else() {
     ] {
         let plan = planned(class(expandable, name));
         assert_eq!((&plan.step, &plan.operation), (&None, &None));
-        for (kind, truth) in [
-            (READY, Truth::False),
-            (PROGRESSING, Truth::False),
-            (DEGRADED, Truth::True),
+        for (kind, status) in [
+            (READY, ConditionStatus::False),
+            (PROGRESSING, ConditionStatus::False),
+            (DEGRADED, ConditionStatus::True),
         ] {
-            let found = verdict(&plan, kind);
-            assert_eq!((found.truth, found.reason), (truth, "VolumesCannotGrow"));
+            let found = condition(&plan, kind);
+            assert_eq!((found.status, found.reason), (status, "VolumesCannotGrow"));
             assert!(found.message.contains(expected), "{}", found.message);
             assert!(found.message.contains("data-demo-voter-0 of demo-voter-0"));
         }
@@ -334,7 +334,7 @@ fn no_pod_is_restarted_while_the_set_is_away_or_new() {
         o.voter_set = None;
     };
     let plan = planned(away);
-    assert_eq!((plan.step, plan.slots), (None, 3));
+    assert_eq!((plan.step, plan.voter_replicas), (None, 3));
     let lags = |o: &mut Observed| {
         away(o);
         o.voter_set = before().voter_set;
@@ -348,5 +348,5 @@ fn no_pod_is_restarted_while_the_set_is_away_or_new() {
     shrunk.recorded = Some(valid(3).founders());
     let mut observed = before();
     away(&mut observed);
-    assert_eq!(whole(&shrunk, &observed, now()).slots, 3);
+    assert_eq!(whole(&shrunk, &observed, now()).voter_replicas, 3);
 }

@@ -156,7 +156,7 @@ fn replay_over_a_state_that_has_the_effect_changes_nothing_more() {
 }
 
 #[test]
-fn targets_that_are_not_there_are_told() {
+fn targets_that_are_not_there_are_reported() {
     let mut db = Database::new();
     let no_node = TxnOutcome::Failed(-101);
     for body in [

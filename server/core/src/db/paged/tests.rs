@@ -142,14 +142,17 @@ fn pages(tree: &Tree) -> usize {
 
 /// How much of its memory a map of so many entries uses, percent.
 fn filled(map: &PagedMap) -> usize {
-    fn walk(tree: &Tree, sizes: &mut Vec<usize>) {
+    fn traverse(tree: &Tree, sizes: &mut Vec<usize>) {
         match tree {
             Tree::Leaf(page) => sizes.push(page.size()),
-            Tree::Inner(inner) => inner.parts.iter().for_each(|part| walk(&part.tree, sizes)),
+            Tree::Inner(inner) => inner
+                .parts
+                .iter()
+                .for_each(|part| traverse(&part.tree, sizes)),
         }
     }
     let mut sizes = Vec::new();
-    walk(&map.root, &mut sizes);
+    traverse(&map.root, &mut sizes);
     sizes.iter().sum::<usize>() * 100 / (sizes.len() * 4096)
 }
 

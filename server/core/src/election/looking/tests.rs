@@ -1,4 +1,4 @@
-//! Stories of one looking server.
+//! Scenarios of one looking server.
 
 use zk_wire::membership::Membership;
 use zk_wire::{Epoch, Zxid};
@@ -218,7 +218,7 @@ fn only_who_looks_calls_others_into_its_round() {
 }
 
 /// Three voters, of whom the first looks, and a config is proposed by which the fourth gets a vote.
-fn with_newcomer() -> Bench {
+fn with_joining_voter() -> Bench {
     let mut b = Bench::new(3, vote(1, 5, 1));
     let next = crate::ensemble::tests::members(&[1, 2, 3, 4], 7);
     assert!(b.ensemble.propose(next));
@@ -227,12 +227,12 @@ fn with_newcomer() -> Bench {
 
 /// All have to take the same rounds for it, whatever release they are of.
 #[test]
-fn a_newcomer_may_be_elected_in_every_other_round() {
-    let newcomer = vote(4, 9, 2);
+fn a_joining_voter_may_be_elected_in_every_other_round() {
+    let joining = vote(4, 9, 2);
     for (round, supported) in [(1, false), (2, true), (3, false), (4, true)] {
-        let mut b = with_newcomer();
-        b.hear(2, ServerState::Looking, newcomer, round);
-        let proposal = if supported { newcomer } else { vote(1, 5, 1) };
+        let mut b = with_joining_voter();
+        b.hear(2, ServerState::Looking, joining, round);
+        let proposal = if supported { joining } else { vote(1, 5, 1) };
         assert_eq!(
             (b.looking.round(), b.looking.proposal()),
             (Round(round), proposal)
@@ -241,9 +241,9 @@ fn a_newcomer_may_be_elected_in_every_other_round() {
 }
 
 #[test]
-fn a_newcomer_that_leads_is_followed_whatever_the_round() {
+fn a_joining_voter_that_leads_is_followed_whatever_the_round() {
     for round in [1, 2] {
-        let mut b = with_newcomer();
+        let mut b = with_joining_voter();
         for from in [2, 3] {
             b.hear(from, ServerState::Following, vote(4, 9, 2), round);
         }
@@ -254,7 +254,7 @@ fn a_newcomer_that_leads_is_followed_whatever_the_round() {
 
 #[test]
 fn rounds_in_which_nobody_is_elected_get_longer_up_to_16_seconds() {
-    let mut b = with_newcomer();
+    let mut b = with_joining_voter();
     let (mut lengths, mut begun) = (Vec::new(), 0);
     for _ in 0..60 {
         let (now, round) = (b.looking.deadline(), b.looking.round());

@@ -1,5 +1,5 @@
 //! DIGEST-MD5 (RFC 2831) as ZooKeeper uses it: one realm, no protection layer, no second
-//! authentication (client.md section 20.1, quorum.md section 1.8, `com.sun.security.sasl.digest`). The
+//! authentication (`com.sun.security.sasl.digest`). The
 //! server's side for clients; both sides for servers among themselves.
 //!
 //! ```text

@@ -1,5 +1,5 @@
 //! The early check of writes against the state of the server that the client is on
-//! (`ZooKeeperServer.authWriteRequest`, client.md section 13.8): who is refused here costs no
+//! (`ZooKeeperServer.authWriteRequest`): who is refused here costs no
 //! transaction. Whatever is not clear passes on.
 
 use zk_wire::client::{CreateOp, ErrorCode, Request};

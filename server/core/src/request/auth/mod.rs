@@ -1,5 +1,5 @@
-//! Who a client is: the identities that its transport, auth packets and SASL prove (client.md
-//! sections 13.3, 13.5, 13.7 and 20; the providers of `org.apache.zookeeper.server.auth`).
+//! Who a client is: the identities that its transport, auth packets and SASL prove
+//! (the providers of `org.apache.zookeeper.server.auth`).
 //!
 //! Identities accumulate on a connection, go with it, and are never replicated.
 
@@ -24,7 +24,7 @@ const SUPER: &str = "super";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refused {
     /// The client is told that it failed.
-    Told,
+    Notification,
     /// The connection closes without a word, so that the client tries another server.
     Untold,
 }
@@ -53,12 +53,12 @@ pub(crate) fn add(
 ) -> Result<Vec<Id>, Refused> {
     let scheme = scheme
         .filter(|scheme| settings.schemes.contains(*scheme))
-        .ok_or(Refused::Told)?;
+        .ok_or(Refused::Notification)?;
     match scheme {
         "digest" => {
             let identity = settings
                 .digest_algorithm
-                .identity(data.ok_or(Refused::Told)?);
+                .identity(data.ok_or(Refused::Notification)?);
             let is_super = settings.credentials.is_super(&identity);
             let super_id = is_super.then(|| Id::new(SUPER, ""));
             Ok(super_id
@@ -74,7 +74,7 @@ pub(crate) fn add(
             if has {
                 Ok(Vec::new())
             } else {
-                Err(Refused::Told)
+                Err(Refused::Notification)
             }
         }
         "ensemble" => match ensemble_named(settings, data) {
@@ -82,7 +82,7 @@ pub(crate) fn add(
             EnsembleName::Other => Err(Refused::Untold),
         },
         // `sasl` has an operation of its own.
-        _ => Err(Refused::Told),
+        _ => Err(Refused::Notification),
     }
 }
 

@@ -42,21 +42,24 @@ fn digests_are_never_wrong() {
     assert_eq!(ids[0], Id::new("super", ""));
     assert!(packet("digest", "").is_ok() && packet("digest", "nocolon").is_ok());
     let null = add(&settings(), Some("digest"), None, &[]);
-    assert_eq!(null, Err(Refused::Told));
+    assert_eq!(null, Err(Refused::Notification));
 }
 
 #[test]
 fn schemes_that_take_no_packet_end_the_connection() {
     for scheme in ["world", "auth", "super", "sasl", "x509", "", "nonsense"] {
-        assert_eq!(packet(scheme, "x"), Err(Refused::Told), "{scheme}");
+        assert_eq!(packet(scheme, "x"), Err(Refused::Notification), "{scheme}");
     }
-    assert_eq!(add(&settings(), None, Some(b"x"), &[]), Err(Refused::Told));
+    assert_eq!(
+        add(&settings(), None, Some(b"x"), &[]),
+        Err(Refused::Notification)
+    );
     let without = AuthSettings {
         schemes: Default::default(),
         ..AuthSettings::default()
     };
     let digest = add(&without, Some("digest"), Some(b"u:p"), &[]);
-    assert_eq!(digest, Err(Refused::Told));
+    assert_eq!(digest, Err(Refused::Notification));
 }
 
 #[test]

@@ -133,15 +133,15 @@ impl Clients {
 
     /// Tells of a change those who watch and may read.
     fn tell(&mut self, header: &TxnHeader, change: &Change, out: &mut Outputs) {
-        for told in watch::fire(&mut self.watches, change) {
+        for reported in watch::fire(&mut self.watches, change) {
             out.push(Output::Event(PeerEvent::WatchesFired {
-                kind: told.event.kind,
-                count: told.conns.len() as u64,
+                kind: reported.event.kind,
+                count: reported.conns.len() as u64,
             }));
-            let frame = told.event.encode(Some(header.zxid));
-            for id in told.conns {
+            let frame = reported.event.encode(Some(header.zxid));
+            for id in reported.conns {
                 let may_read = self.conns.get(&id).is_some_and(|conn| {
-                    let acl = told.acl.as_deref();
+                    let acl = reported.acl.as_deref();
                     acl::permits(acl, perms::READ, &conn.identities, &self.settings)
                 });
                 if may_read {

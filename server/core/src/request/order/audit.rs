@@ -99,14 +99,14 @@ mod tests {
             presence: Presence::default(),
             suspended: None,
             moved: false,
-            deaf: false,
+            closing: false,
             held: Backlog::default(),
             queue: [Waiting::Write { xid: Xid(1), kept }].into(),
         }
     }
 
     #[test]
-    fn a_client_that_does_not_wait_is_told_all_the_same() {
+    fn a_client_that_does_not_wait_is_notified_all_the_same() {
         let mut auditor = Auditor {
             on: true,
             settings: Arc::default(),

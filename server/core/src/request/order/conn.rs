@@ -78,7 +78,7 @@ pub(super) struct Conn {
     /// Whether the client is known to have come back on another connection.
     pub(super) moved: bool,
     /// Whether the last frame that counts has come: the end is in the queue.
-    pub(super) deaf: bool,
+    pub(super) closing: bool,
     pub(super) held: Backlog,
     pub(super) queue: VecDeque<Waiting>,
 }

@@ -244,7 +244,7 @@ impl Clients {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
-        if conn.deaf {
+        if conn.closing {
             return;
         }
         if conn.open && is_ping(&frame) {

@@ -45,7 +45,7 @@ impl Clients {
             }
             return None;
         }
-        (!conn.deaf).then_some(frame)
+        (!conn.closing).then_some(frame)
     }
 
     /// Answers a frame with an error, in its turn; a session that moved costs the connection.
@@ -58,7 +58,7 @@ impl Clients {
         out: &mut Outputs,
     ) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            conn.deaf = code == ErrorCode::SessionMoved;
+            conn.closing = code == ErrorCode::SessionMoved;
             self.waiting += 1;
             conn.queue.push_back(Waiting::Error { xid, code });
         }
@@ -82,7 +82,7 @@ impl Clients {
     /// Closes a session that has no transaction to wait for, in its turn.
     pub(crate) fn close_local(&mut self, db: &Database, id: ConnId, xid: Xid, out: &mut Outputs) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            conn.deaf = true;
+            conn.closing = true;
             self.waiting += 1;
             conn.queue.push_back(Waiting::CloseLocal { xid });
         }
@@ -123,7 +123,7 @@ impl Clients {
             admitted = (Waiting::Known(frame), None);
         }
         let (waiting, what) = admitted;
-        conn.deaf = matches!(waiting, Waiting::Last { .. } | Waiting::Close { .. });
+        conn.closing = matches!(waiting, Waiting::Last { .. } | Waiting::Close { .. });
         self.waiting += 1;
         conn.queue.push_back(waiting);
         let submission = what.map(|what| Submission {
@@ -313,7 +313,7 @@ fn auth_packet(conn: &mut Conn, xid: Xid, proven: Result<Vec<Id>, auth::Refused>
             conn.add_identities(ids);
             Waiting::Known(Response::Empty.encode(xid, NO_ZXID))
         }
-        Err(auth::Refused::Told) => {
+        Err(auth::Refused::Notification) => {
             last(xid, NO_ZXID, ErrorCode::AuthFailed, "authentication failed")
         }
         Err(auth::Refused::Untold) => {

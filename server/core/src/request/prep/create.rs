@@ -60,7 +60,7 @@ impl Prep<'_> {
         let mode = Mode::from_flags(request.flags)?;
         let kinds = self.asker.cfg.kinds;
         mode.check_ttl(op, request.ttl_ms, kinds.extended_types)?;
-        self.asker.standing.create(op, mode.ephemeral)?;
+        self.asker.session_check.create(op, mode.ephemeral)?;
         let kind = match op {
             CreateOp::Container => CreateKind::Container,
             CreateOp::Ttl => CreateKind::Ttl(request.ttl_ms),

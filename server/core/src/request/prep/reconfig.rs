@@ -65,7 +65,7 @@ impl Prep<'_> {
             let why = "reconfiguration is off; set reconfigEnabled=true on all servers to allow it";
             return Err(refused(ErrorCode::ReconfigDisabled, why));
         }
-        let writes = self.asker.standing.write;
+        let writes = self.asker.session_check.write;
         writes.map_err(|code| refused(code, "the client's session may not write"))?;
         if self.asker.cfg.membership.is_none() {
             let why =

@@ -13,7 +13,7 @@ use crate::request::outstanding::FutureNode;
 
 impl Prep<'_> {
     pub(super) fn restore(&mut self, body: &TxnBody) -> Result<TxnBody, ErrorCode> {
-        self.asker.standing.write?;
+        self.asker.session_check.write?;
         if !acl::is_super(self.asker.auth) {
             return Err(ErrorCode::NoAuth);
         }

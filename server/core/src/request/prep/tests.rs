@@ -48,7 +48,7 @@ fn settings() -> PeerConfig {
         audit: false,
         roll_over_at: crate::config::ROLL_OVER_AT,
         observer_masters: false,
-        hand_over: true,
+        transfer: true,
         hold: Default::default(),
         limits: Default::default(),
         reconfig: ReconfigSettings::default(),
@@ -79,7 +79,7 @@ impl Bench {
             None => Ensemble::standalone(Sid(1)),
         };
         let asker = Asker {
-            standing: crate::session::Standing::GOOD,
+            session_check: crate::session::SessionCheck::GOOD,
             session: SessionId(session),
             auth: &self.auth,
             zxid,

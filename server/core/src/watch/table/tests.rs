@@ -18,7 +18,7 @@ fn added_up(table: &WatchTable) -> u64 {
 }
 
 #[test]
-fn bytes_are_those_of_the_entries_and_room_is_told_before() {
+fn bytes_are_those_of_the_entries_and_room_is_reported_before() {
     let paths = ["/", "/a", "/a/bb", "/a/bb/a longer name", "/b"];
     let mut table = WatchTable::default();
     let mut seed = 20_u64;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use zk_wire::client::Request;
-use zk_wire::quorum::{HandOver, Packet};
+use zk_wire::quorum::{Packet, Transfer};
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
+use super::container_manager::ContainerManager;
 use super::link::LinkState;
 use super::requests::Ask;
-use super::sweep::Sweep;
 use super::{Leading, RoleOver, Stage};
 use crate::db::Entry;
 use crate::io::{ConnId, LinkId, Output, Outputs};
@@ -20,7 +20,7 @@ use crate::peer::local::{Local, ends_session};
 use crate::request::order::Returning;
 use crate::request::outstanding::Outstanding;
 use crate::request::prep::{Asker, Write, prepare};
-use crate::session::{LocalView, SessionTracker, Standing};
+use crate::session::{LocalView, SessionCheck, SessionTracker};
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::commit_packet;
@@ -53,7 +53,7 @@ pub(crate) struct Broadcast {
     pub(super) sessions: SessionTracker,
     /// Syncs, each with the proposal whose commit it waits for, oldest first.
     syncs: VecDeque<(Zxid, Syncing)>,
-    pub(super) sweep: Sweep,
+    pub(super) cleanup: ContainerManager,
     /// A reconfiguration has made another the leader: this one commits nothing any more, and waits
     /// until then for the followers to leave.
     deposed_until: Option<Mono>,
@@ -77,7 +77,7 @@ impl Broadcast {
             acked: BTreeMap::new(),
             sessions,
             syncs: VecDeque::new(),
-            sweep: Sweep::new(&local.cfg.kinds, now.mono),
+            cleanup: ContainerManager::new(&local.cfg.kinds, now.mono),
             deposed_until: None,
         }
     }
@@ -132,14 +132,14 @@ impl Broadcast {
         self.proposals.len() as u64
     }
 
-    /// When sessions expire or the sweep goes on, whichever is first.
+    /// When sessions expire or the container manager goes on, whichever is first.
     pub(super) fn deadline(&self) -> Mono {
-        let sweep = self.sweep.deadline();
+        let cleanup = self.cleanup.deadline();
         let sessions = self.sessions.next_deadline();
         [sessions, self.deposed_until]
             .into_iter()
             .flatten()
-            .fold(sweep, Mono::min)
+            .fold(cleanup, Mono::min)
     }
 
     /// Proposals that a learner that joins now has to get.
@@ -228,7 +228,7 @@ impl Leading {
             return Ok(());
         };
         if b.deposed_until.is_some() {
-            // Whoever asked hears of the end of this lead.
+            // Whoever asked hears of the end of this leadership.
             return Ok(());
         }
         let zxid = next_zxid(b.last, standalone).ok_or_else(|| {
@@ -241,18 +241,18 @@ impl Leading {
             enabled: local.cfg.sessions.local,
             here: ask.was_local,
         };
-        let mut standing = Standing::GOOD;
+        let mut session_check = SessionCheck::GOOD;
         match &write {
             Write::CloseSession => b.sessions.set_closing(ask.session),
             Write::Client(_) => {
-                standing = Standing::of(ask.session, ask.owner, &mut b.sessions, view);
+                session_check = SessionCheck::of(ask.session, ask.owner, &mut b.sessions, view);
             }
-            Write::CreateSession { .. } | Write::Sweep { .. } | Write::Refused(_) => {}
+            Write::CreateSession { .. } | Write::DeleteContainer { .. } | Write::Refused(_) => {}
         }
         let asker = Asker {
             session: ask.session,
             auth: &ask.auth,
-            standing,
+            session_check,
             zxid,
             time_ms: now.wall_ms,
             cfg: &local.cfg,
@@ -355,8 +355,8 @@ impl Leading {
             let gives_up = leader.is_some_and(|leader| leader != me);
             for (id, link) in &self.links {
                 if link.stream_open() {
-                    if gives_up && link.hands_over {
-                        let packet = Packet::HandOver(HandOver::GivesUp);
+                    if gives_up && link.supports_transfer {
+                        let packet = Packet::Transfer(Transfer::GivesUp);
                         out.push(Output::ToLink { link: *id, packet });
                     }
                     let packet = commit_packet(&entry, link.observer, leader);
@@ -392,11 +392,11 @@ impl Leading {
         if b.deposed_until.is_some() {
             self.check_quorum(local)?;
         }
-        self.go_on_handing_over(local, out)
+        self.continue_transfer(local, out)
     }
 
     /// Whether a reconfiguration made another the leader. Who asks for something from then on hears of
-    /// the end of this lead, and asks the next leader: what this one said might not be known to that.
+    /// the end of this leadership, and asks the next leader: what this one said might not be known to that.
     pub(super) fn serves_nobody(&self) -> bool {
         let Stage::Broadcast(b) = &self.stage else {
             return true;
@@ -405,7 +405,7 @@ impl Leading {
     }
 
     /// A sync is through when everything proposed before it is committed, and what waits for a
-    /// hand-over is proposed, too.
+    /// leadership transfer is proposed, too.
     pub(super) fn sync(
         &mut self,
         who: Syncing,
@@ -449,11 +449,11 @@ fn answer_sync(who: Syncing, b: &mut Broadcast, local: &mut Local, now: Now, out
         Syncing::Client(conn) => local.clients.synced(&local.db, conn, out),
         Syncing::Session(who) => {
             // Its client hears of it only now.
-            let lives = b.sessions.touch(who.session, who.timeout_ms, now.mono)
+            let is_alive = b.sessions.touch(who.session, who.timeout_ms, now.mono)
                 || local
                     .local_sessions
                     .touch(who.session, who.timeout_ms, now.mono);
-            local.settle_session(who.conn, lives, out);
+            local.settle_session(who.conn, is_alive, out);
         }
         Syncing::Learner(link) => out.push(Output::ToLink {
             link,

@@ -5,7 +5,7 @@
 //!                      leader --OUTVOTED--> learners that have another tree than a quorum
 //! ```
 //! Everybody is asked between the same two transactions, so the trees have to be the same. Who is outvoted serves
-//! nobody until a leader's state has replaced its own; a leader passes on the lead first. Without a quorum that
+//! nobody until a leader's state has replaced its own; a leader transfers the leadership first. Without a quorum that
 //! agrees nothing is done: nobody can tell who is right.
 
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ impl Leading {
             return;
         }
         for (id, link) in &self.links {
-            if link.state == LinkState::Serving && link.hands_over {
+            if link.state == LinkState::Serving && link.supports_transfer {
                 let packet = Packet::Comparison(Step::Ask);
                 out.push(Output::ToLink { link: *id, packet });
             }
@@ -125,7 +125,7 @@ impl Leading {
         let b = self.stage.broadcast();
         let to = voters.max_by_key(|sid| b.map(|b| b.acked_by(*sid)));
         let patience_ms = local.ticks(local.cfg.sync_limit);
-        self.hand_over(to, ElectionCause::HandOver, patience_ms, local, now, out)
+        self.transfer(to, ElectionCause::Transfer, patience_ms, local, now, out)
             .unwrap_or_else(|why| {
                 Err(RoleOver(format!(
                     "its data differs from that of a quorum, and {why}"

@@ -37,7 +37,7 @@ impl Leading {
         if let Some(link) = self.links.get_mut(&id) {
             link.sid = Some(info.sid);
             link.observer = observer;
-            link.hands_over = info.hands_over;
+            link.supports_transfer = info.supports_transfer;
             link.heartbeats = info.heartbeats;
             link.state = LinkState::AwaitEpoch;
         }
@@ -48,7 +48,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Gives up the lead when a quorum has a newer history: the next election finds whoever has most.
+    /// Gives up the leadership when a quorum has a newer history: the next election finds whoever has most.
     pub(super) fn check_history(&self, local: &Local) -> Result<(), RoleOver> {
         if let Stage::EpochAcks(acks) = &self.stage
             && acks.are_impossible(&local.ensemble)
@@ -58,7 +58,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Gives up the lead when a voter insists that it has promised a later epoch.
+    /// Gives up the leadership when a voter insists that it has promised a later epoch.
     pub(super) fn check_promise(
         &mut self,
         info: &LearnerInfo,
@@ -174,7 +174,7 @@ impl Leading {
                 ));
             }
             if !is_ahead && local.ensemble.is_voter(sid) {
-                acks.level(sid, last_zxid);
+                acks.in_sync(sid, last_zxid);
             }
         }
         link.state = LinkState::AwaitEpochAcks { last_zxid };

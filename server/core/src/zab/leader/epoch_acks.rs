@@ -1,4 +1,4 @@
-//! Acknowledgements of the epoch, and who of those has more than the leader (quorum.md section 5).
+//! Acknowledgements of the epoch, and who of those has more than the leader.
 //!
 //! A voter with a newer history must not be led: what it has more may be committed. A server that is to
 //! get its vote only by a config that this leader has proposed and not committed may have more, too, and
@@ -22,7 +22,7 @@ use crate::ensemble::Ensemble;
 pub(super) struct EpochAcks {
     pub(super) epoch: Epoch,
     /// The end of the history of each voter that has no more than this leader.
-    level: BTreeMap<Sid, Zxid>,
+    in_sync: BTreeMap<Sid, Zxid>,
     /// Those of the config to come that have more.
     ahead: BTreeSet<Sid>,
     /// Those of the config in force that have more.
@@ -34,26 +34,26 @@ impl EpochAcks {
     pub(super) fn new(epoch: Epoch, me: Sid, last_logged: Zxid) -> Self {
         Self {
             epoch,
-            level: [(me, last_logged)].into(),
+            in_sync: [(me, last_logged)].into(),
             ahead: BTreeSet::new(),
             newer: BTreeSet::new(),
         }
     }
 
     /// A voter that has no more than this leader.
-    pub(super) fn level(&mut self, sid: Sid, last: Zxid) {
-        self.level.insert(sid, last);
+    pub(super) fn in_sync(&mut self, sid: Sid, last: Zxid) {
+        self.in_sync.insert(sid, last);
     }
 
     /// One that has more. False when it must not be led by this leader.
     pub(super) fn ahead(&mut self, sid: Sid, ensemble: &Ensemble) -> bool {
-        let newcomer = ensemble.is_voter(sid) && !ensemble.votes_now(sid);
-        if newcomer {
+        let joining = ensemble.is_voter(sid) && !ensemble.votes_now(sid);
+        if joining {
             self.ahead.insert(sid);
         } else {
             self.newer.insert(sid);
         }
-        newcomer
+        joining
     }
 
     /// Whether so many have more that no quorum is left for this leader. Whoever comes back before it is missed
@@ -65,11 +65,11 @@ impl EpochAcks {
 
     /// Whether a quorum of every config that counts has acknowledged.
     pub(super) fn are_enough(&self, ensemble: &Ensemble) -> bool {
-        let level = self.level.keys().copied();
+        let in_sync = self.in_sync.keys().copied();
         if self.may_have_committed_more(ensemble) {
-            return ensemble.is_quorum(level);
+            return ensemble.is_quorum(in_sync);
         }
-        ensemble.is_quorum(level.chain(self.ahead.iter().copied()))
+        ensemble.is_quorum(in_sync.chain(self.ahead.iter().copied()))
     }
 
     /// Whether something that this leader does not have may have been committed by the proposed config.
@@ -80,8 +80,8 @@ impl EpochAcks {
         let (at, committed) = (Zxid::from_wire(proposed.version), ensemble.committed());
         let others = proposed
             .voters()
-            .filter(|sid| !self.level.contains_key(sid));
-        let may_have_logged = |sid: &Sid| self.level.get(sid).is_none_or(|last| *last >= at);
+            .filter(|sid| !self.in_sync.contains_key(sid));
+        let may_have_logged = |sid: &Sid| self.in_sync.get(sid).is_none_or(|last| *last >= at);
         proposed.is_quorum(others)
             && committed.is_quorum(committed.voters().filter(may_have_logged))
     }
@@ -95,15 +95,15 @@ mod tests {
 
     /// Server 3 leads, its history ends at 9, and it has logged at 7 that 2 gets a vote.
     #[track_caller]
-    fn check(now: &[i64], next: &[i64], level: &[(i64, i64)], expected: bool) {
+    fn check(now: &[i64], next: &[i64], in_sync: &[(i64, i64)], expected: bool) {
         let mut ensemble = Ensemble::new(members(now, 1), Sid(3), Bugs::default());
         assert!(ensemble.propose(members(next, 7)));
         let mut acks = EpochAcks::new(Epoch(2), Sid(3), Zxid::from_wire(9));
         assert!(acks.ahead(Sid(2), &ensemble));
         assert!(!acks.ahead(Sid(1), &ensemble), "it votes now");
         assert!(!acks.ahead(Sid(8), &ensemble), "it never votes");
-        for (sid, last) in level {
-            acks.level(Sid(*sid), Zxid::from_wire(*last));
+        for (sid, last) in in_sync {
+            acks.in_sync(Sid(*sid), Zxid::from_wire(*last));
         }
         assert_eq!(acks.are_enough(&ensemble), expected);
     }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_that_has_more_counts_only_if_nothing_of_that_can_be_committed() {
+    fn a_joining_voter_that_has_more_counts_only_if_nothing_of_that_can_be_committed() {
         // Not without a quorum of the config in force.
         check(&[1, 3], &[2, 3], &[], false);
         check(&[1, 3], &[2, 3], &[(1, 7)], true);
@@ -130,7 +130,7 @@ mod tests {
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6), (5, 5)], true);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (4, 8)], true);
-        // Where enough others are level, nobody asks the newcomer.
+        // Where enough others are in sync, nobody asks the joining voter.
         check(&[1, 3], &[1, 2, 3], &[(1, 7)], true);
     }
 }

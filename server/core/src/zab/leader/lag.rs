@@ -142,7 +142,7 @@ impl Lag {
         self.pings.drain(..=at).next_back()
     }
 
-    /// How far it is behind `last` while it is brought level.
+    /// How far it is behind `last` while it is synchronized.
     pub(crate) fn in_sync(&self, last: Zxid) -> Behind {
         Behind {
             txns: distance(self.confirmed, last),
@@ -209,8 +209,8 @@ mod tests {
         Mono::from_ms(ms)
     }
 
-    /// Level at transaction 10.
-    fn level() -> Lag {
+    /// In sync at transaction 10.
+    fn in_sync() -> Lag {
         let mut lag = Lag::new(ms(0));
         lag.sync_sent(z(4), z(10));
         assert_eq!(lag.in_sync(z(10)).txns, 6);
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_follower_is_behind_by_what_it_has_not_acknowledged() {
-        let mut lag = level();
+        let mut lag = in_sync();
         assert_eq!(lag.of_follower(z(10)), NONE);
         for n in 1..=30 {
             lag.sent(z(10 + n), ms(100 + u64::from(n)), 10);
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn silence_is_a_lag_as_soon_as_a_second_ping_is_unanswered() {
-        let mut lag = level();
+        let mut lag = in_sync();
         lag.pinged(z(10), z(10), ms(1000));
         assert_eq!(lag.of_follower(z(10)), NONE);
         assert_eq!(lag.of_observer(z(10)), NONE);
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn an_observer_is_as_late_as_its_answers() {
-        let mut lag = level();
+        let mut lag = in_sync();
         lag.pinged(z(21), z(20), ms(1000));
         assert_eq!(lag.of_observer(z(20)), NONE, "nothing is known yet");
         lag.answered(z(21), z(25), ms(1040));
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn the_lag_of_an_observer_that_is_silent_grows() {
-        let mut lag = level();
+        let mut lag = in_sync();
         lag.pinged(z(10), z(10), ms(1000));
         lag.pinged(z(50), z(50), ms(2000));
         let behind = lag.of_observer(z(60));
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn an_answer_that_fits_no_ping_says_nothing() {
-        let mut lag = level();
+        let mut lag = in_sync();
         lag.pinged(z(12), z(12), ms(1000));
         lag.answered(z(99), z(99), ms(1001));
         lag.pinged(z(13), z(13), ms(2000));
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn what_is_remembered_has_a_bound() {
-        let mut lag = level();
+        let mut lag = in_sync();
         for n in 0..10_000 {
             lag.sent(z(11 + n), ms(u64::from(n)), 1);
             lag.pinged(z(11 + n), z(11 + n), ms(u64::from(n)));

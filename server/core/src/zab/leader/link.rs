@@ -42,8 +42,8 @@ pub(crate) enum LinkState {
 pub(crate) struct Link {
     pub(crate) sid: Option<Sid>,
     pub(crate) observer: bool,
-    /// Whether it understands how the lead is passed on.
-    pub(crate) hands_over: bool,
+    /// Whether it understands how the leadership is transferred.
+    pub(crate) supports_transfer: bool,
     /// Whether it is about to stop.
     pub(crate) leaves: bool,
     /// Whether it was told that it may.
@@ -61,7 +61,7 @@ pub(crate) struct Link {
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
     /// The end of the committed history that it was sent: it is durable with the acknowledgement of NEWLEADER.
     pub(crate) synced_to: Zxid,
-    /// How it is being brought level, until it is.
+    /// How it is being synchronized, until it is.
     pub(crate) sync: Option<SyncKind>,
     /// What it was sent for that.
     pub(crate) sent: Option<Synchronization>,
@@ -75,7 +75,7 @@ impl Link {
         Self {
             sid: None,
             observer: false,
-            hands_over: false,
+            supports_transfer: false,
             leaves: false,
             let_go: false,
             state: LinkState::ExpectInfo,

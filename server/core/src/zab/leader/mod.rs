@@ -10,16 +10,16 @@
 
 mod broadcast;
 mod comparison;
+mod container_manager;
 mod discovery;
 mod epoch_acks;
-mod hand_over;
 mod heartbeats;
 mod lag;
 mod late_promise;
 mod link;
 mod requests;
-mod sweep;
 mod sync;
+mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -36,11 +36,11 @@ use crate::time::{Mono, Now};
 use broadcast::Broadcast;
 use comparison::Comparison;
 use epoch_acks::EpochAcks;
-use hand_over::HandOver;
 use heartbeats::Unsure;
 use lag::Behind;
 use late_promise::LatePromises;
 use link::{Link, LinkState};
+use transfer::Transfer;
 
 /// Why a role ends.
 #[derive(Debug)]
@@ -64,9 +64,9 @@ enum Stage {
     Broadcast(Box<Broadcast>),
 }
 
-/// The mistake of going on in the epoch of the leader that passed on the lead.
+/// The mistake of going on in the epoch of the leader that transferred the leadership.
 fn same_epoch(local: &Local) -> bool {
-    local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::HandOver
+    local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::Transfer
 }
 
 /// The epoch of the config in force. Where a person has forced the members, it is later than any that was promised, and
@@ -96,7 +96,7 @@ pub(crate) struct Leading {
     links: BTreeMap<LinkId, Link>,
     /// The connection over which each learner was served last.
     served: BTreeMap<Sid, LinkId>,
-    /// Own epoch and last zxid when the lead began, to which the learners' are compared.
+    /// Own epoch and last zxid when the leadership began, to which the learners' are compared.
     history_at_start: (Epoch, Zxid),
     /// When the stage must be over.
     stage_deadline: Mono,
@@ -106,7 +106,7 @@ pub(crate) struct Leading {
     /// Syncs that wait until a quorum has answered, oldest first.
     unsure: VecDeque<Unsure>,
     late_promises: LatePromises,
-    hand_over: Option<HandOver>,
+    transfer: Option<Transfer>,
     /// Learners that are gone, and when they were heard last.
     gone: BTreeMap<Sid, Mono>,
     comparison: Option<Comparison>,
@@ -149,7 +149,7 @@ impl Leading {
             beat_at: now.mono,
             unsure: VecDeque::new(),
             late_promises: LatePromises::default(),
-            hand_over: None,
+            transfer: None,
             gone: BTreeMap::new(),
             comparison: None,
         }
@@ -208,7 +208,7 @@ impl Leading {
             Some(b) => b.deadline(),
             None => self.stage_deadline,
         };
-        let at = self.hand_over.as_ref().map_or(at, |h| at.min(h.deadline()));
+        let at = self.transfer.as_ref().map_or(at, |h| at.min(h.deadline()));
         Some(if self.standalone {
             at
         } else {
@@ -240,7 +240,7 @@ impl Leading {
         if deposed.is_some() {
             self.check_quorum(local)?;
         }
-        self.check_hand_over(local, now, out)
+        self.check_transfer(local, now, out)
     }
 
     fn drop_link(&mut self, id: LinkId, why: String, out: &mut Outputs) {
@@ -330,9 +330,9 @@ impl Leading {
                 self.compare(local, now, out);
             }
             self.end_comparison(now, out);
-            self.check_hand_over(local, now, out)?;
+            self.check_transfer(local, now, out)?;
             self.expire_sessions(local, now, out)?;
-            self.sweep(local, now, out)?;
+            self.cleanup(local, now, out)?;
         } else if self.stage_deadline <= now.mono {
             let why = format!(
                 "no quorum of followers within initLimit, in phase {:?}",

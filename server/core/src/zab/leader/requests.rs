@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use zk_wire::client::{ErrorCode, OpCode, Request};
-use zk_wire::quorum::{ForwardedRequest, HandOver, Packet};
+use zk_wire::quorum::{ForwardedRequest, Packet, Transfer};
 use zk_wire::{Id, SessionId, Xid, Zxid};
 
 use super::broadcast::Syncing;
@@ -157,7 +157,7 @@ impl Leading {
         let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
         };
-        if self.hand_over.is_some() {
+        if self.transfer.is_some() {
             // The next leader counts anew.
             return Ok(());
         }
@@ -170,14 +170,14 @@ impl Leading {
     }
 
     /// deleteContainer, which no client asks for.
-    pub(super) fn propose_sweep(
+    pub(super) fn propose_cleanup(
         &mut self,
         path: String,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let ask = Ask::own(SessionId::NONE, Write::Sweep { path });
+        let ask = Ask::own(SessionId::NONE, Write::DeleteContainer { path });
         self.propose(ask, local, now, out)
     }
 
@@ -232,7 +232,7 @@ impl Leading {
                 Ok(())
             }
             Packet::Request(request) => self.learner_request(id, request, local, now, out),
-            Packet::HandOver(step) => self.hand_over_packet(id, step, local, now, out),
+            Packet::Transfer(step) => self.transfer_packet(id, step, local, now, out),
             Packet::Heartbeat(beat) => self.learner_beats(id, beat, local, now, out),
             Packet::Comparison(step) => self.comparison_packet(id, step, local, now, out),
             // As Apache does: what this server does not know is no reason to part.
@@ -326,7 +326,7 @@ impl Leading {
 }
 
 /// Tells the server through which a session acted that it acts through another one now: its
-/// connection there must not outlive this lead, for the next leader knows no owner.
+/// connection there must not outlive this leadership, for the next leader knows no owner.
 fn tell_moved(
     links: &BTreeMap<LinkId, Link>,
     session: SessionId,
@@ -338,8 +338,8 @@ fn tell_moved(
         let owner = Owner::Learner(*id);
         // A session that has only read under this leader has no owner: it may have been anywhere.
         let has_left = owner != after && before.is_none_or(|before| before == owner);
-        if has_left && link.hands_over && link.state == LinkState::Serving {
-            let packet = Packet::HandOver(HandOver::Moved(session));
+        if has_left && link.supports_transfer && link.state == LinkState::Serving {
+            let packet = Packet::Transfer(Transfer::Moved(session));
             out.push(Output::ToLink { link: *id, packet });
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{HandOver, Packet};
+use zk_wire::quorum::{Packet, Transfer};
 use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
@@ -14,10 +14,10 @@ use crate::peer::local::Local;
 use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
-use crate::zab::bring_level::{self, Committed};
 use crate::zab::history::SyncPlan;
+use crate::zab::synchronize::{self, Committed};
 
-/// A config that was proposed when this lead began is in force now: NEWLEADER had it, and a quorum
+/// A config that was proposed when this leadership began is in force now: NEWLEADER had it, and a quorum
 /// of it, too, has acknowledged. True when it has no place for this leader; followers find that by
 /// themselves.
 fn complete_config(local: &mut Local, now: Now, out: &mut Outputs) -> bool {
@@ -28,7 +28,7 @@ fn complete_config(local: &mut Local, now: Now, out: &mut Outputs) -> bool {
 }
 
 impl Leading {
-    /// Begins to bring a learner level: from memory, or, when it is behind that, as the log on disk
+    /// Begins to synchronize a learner: from memory, or, when it is behind that, as the log on disk
     /// allows.
     pub(super) fn start_sync(
         &mut self,
@@ -58,7 +58,10 @@ impl Leading {
     }
 
     fn plan(&self, id: LinkId, last_zxid: Zxid, local: &Local) -> SyncPlan {
-        let is_ours = self.links.get(&id).is_some_and(|link| link.hands_over);
+        let is_ours = self
+            .links
+            .get(&id)
+            .is_some_and(|link| link.supports_transfer);
         let end = local.history_last();
         local.history.sync_plan(end, last_zxid, is_ours)
     }
@@ -89,7 +92,7 @@ impl Leading {
         });
         if whole && common == last_zxid {
             self.sync_by(id, last_zxid, SyncPlan::Diff, &from_disk, local, out);
-        } else if whole && link.hands_over {
+        } else if whole && link.supports_transfer {
             let plan = SyncPlan::Trunc { keep: common };
             self.sync_by(id, last_zxid, plan, &from_disk, local, out);
         } else {
@@ -99,7 +102,7 @@ impl Leading {
         }
     }
 
-    /// Queues everything that brings a learner level, and from here on live traffic. Nothing is
+    /// Queues everything that synchronizes a learner, and from here on live traffic. Nothing is
     /// proposed or committed in between, since one input is handled at a time.
     fn sync_by(
         &mut self,
@@ -120,7 +123,7 @@ impl Leading {
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
         link.lag.sync_sent(last_zxid, through);
         link.synced_to = local.history_last();
-        let kind = bring_level::kind(plan);
+        let kind = synchronize::kind(plan);
         link.sync = Some(kind);
         self.tell_syncs(kind, out);
         let committed = Committed {
@@ -160,14 +163,14 @@ impl Leading {
             link.beat(id, local, out);
         }
         if let Some(sid) = sid {
-            bring_level::note(sid, sync, out);
+            synchronize::note(sid, sync, out);
         }
         if let Some(link) = self.links.get_mut(&id) {
             link.sent = Some(sync);
         }
     }
 
-    /// Tells how many learners are being brought level in this way.
+    /// Tells how many learners are being synchronized in this way.
     fn tell_syncs(&self, kind: SyncKind, out: &mut Outputs) {
         let links = self.links.values();
         let count = links.filter(|link| link.sync == Some(kind)).count() as u64;
@@ -216,10 +219,10 @@ impl Leading {
                 link: id,
                 packet: Packet::UpToDate,
             });
-            if link.hands_over {
+            if link.supports_transfer {
                 // It has missed which sessions moved while it was away, and still has their old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
-                    let packet = Packet::HandOver(HandOver::Moved(session));
+                    let packet = Packet::Transfer(Transfer::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
                 }
             }
@@ -258,7 +261,7 @@ impl Leading {
         }
         let epoch = *epoch;
         local.begin_serving(epoch, out);
-        // Said behind the begin of this lead, which commits it.
+        // Said behind the begin of this leadership, which commits it.
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.show_config(now);

@@ -6,7 +6,7 @@ use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::{Incoming, Learner, Stage};
-use crate::db::{Entry, Trust};
+use crate::db::{Entry, HistoryState};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::peer::configs::config_in;
 use crate::peer::disk::After;
@@ -25,7 +25,7 @@ impl Learner {
             accepted_epoch: local.epochs.accepted,
             sid: local.cfg.sid,
             config_version: local.ensemble.version(),
-            hands_over: local.cfg.hand_over,
+            supports_transfer: local.cfg.transfer,
             heartbeats: local.awake.has_heartbeats(),
         };
         let packet = if self.observer {
@@ -72,7 +72,7 @@ impl Learner {
         let supports = local.has_vote() || bugs.lost_history_supports();
         let reply = supports.then_some(local.epochs.current);
         if bugs.lost_history_trusted_too_early() {
-            local.worth.trust = Trust::Whole;
+            local.worth.history_state = HistoryState::Whole;
         }
         local.epochs.accepted = epoch;
         self.stage = Stage::Promising { epoch, reply };
@@ -106,7 +106,7 @@ impl Learner {
         Local::event_phase(self.state(), Phase::Synchronization, Some(self.leader), out);
     }
 
-    /// How this server is brought level.
+    /// How this server is synchronized.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -223,9 +223,11 @@ impl Learner {
         if let Some(database) = incoming.snapshot.take() {
             local.install(*database, now, out);
         }
-        if local.worth.trust != Trust::Whole && !from_snapshot && local.history_last() == Zxid::ZERO
+        if local.worth.history_state != HistoryState::Whole
+            && !from_snapshot
+            && local.history_last() == Zxid::ZERO
         {
-            // Level with a leader that has nothing yet: without a snapshot its disk would look as if it
+            // In sync with a leader that has nothing yet: without a snapshot its disk would look as if it
             // had lost everything again.
             local.write_down(out);
         }
@@ -257,9 +259,10 @@ impl Learner {
                 self.log_proposal(entry, local, out)?;
             }
         }
-        let hasty = bugs.lost_history_acked_too_early() && local.worth.trust != Trust::Whole;
+        let hasty =
+            bugs.lost_history_acked_too_early() && local.worth.history_state != HistoryState::Whole;
         // With this on disk, and no election before it is, the server has what its leader has.
-        local.worth.trust = Trust::Whole;
+        local.worth.history_state = HistoryState::Whole;
         if bugs.current_epoch_too_late() {
             self.durable(ack, out);
             return Ok(());

@@ -8,7 +8,7 @@
 //! Whatever the leader may not send at this point ends the role: the server looks again.
 
 mod handshake;
-mod master;
+mod observer_master;
 mod revalidations;
 mod serving;
 
@@ -27,7 +27,7 @@ use crate::peer::local::Local;
 use crate::status::Phase;
 use crate::time::{Mono, Now};
 use crate::zab::leader::RoleOver;
-use master::Master;
+use observer_master::ObserverMaster;
 use revalidations::Revalidations;
 
 /// History on its way in, not in the log yet.
@@ -77,7 +77,7 @@ enum Syncing {
     /// A client that came back, until what earlier connections of its session asked is applied here.
     Return(ConnId),
     /// An observer of this server, for a client of its own.
-    Ward(LinkId),
+    ObserverLink(LinkId),
 }
 
 /// The role.
@@ -106,14 +106,14 @@ pub(crate) struct Learner {
     syncs: VecDeque<Syncing>,
     /// Sessions that the leader was asked about, oldest first.
     revalidations: Revalidations,
-    /// Whether the leader is known to understand [`Packet::HandOver`].
-    leader_hands_over: bool,
+    /// Whether the leader is known to understand [`Packet::Transfer`].
+    leader_supports_transfer: bool,
     /// Whether the leader said that it ends with the next config that it commits.
     leader_gives_up: bool,
     /// Not before then the leader is told again that its transactions leave another tree here.
     differs_again_at: Mono,
     /// The observers that follow this server.
-    master: Option<Master>,
+    observer_master: Option<ObserverMaster>,
 }
 
 impl Learner {
@@ -146,10 +146,10 @@ impl Learner {
             touched: BTreeMap::new(),
             syncs: VecDeque::new(),
             revalidations: Revalidations::default(),
-            leader_hands_over: false,
+            leader_supports_transfer: false,
             leader_gives_up: false,
             differs_again_at: now.mono,
-            master: None,
+            observer_master: None,
         }
     }
 
@@ -193,9 +193,9 @@ impl Learner {
         !(local.cfg.observer_masters && self.observer)
     }
 
-    /// The leader is one that understands [`Packet::HandOver`].
+    /// The leader is one that understands [`Packet::Transfer`].
     pub(crate) fn knows_leader(&mut self) {
-        self.leader_hands_over = true;
+        self.leader_supports_transfer = true;
     }
 
     /// Time passed.
@@ -236,13 +236,13 @@ impl Learner {
             let link = self.link;
             out.push(Output::ToLink { link, packet });
         }
-        self.beat_for_wards(local, out);
+        self.beat_for_observers(local, out);
     }
 
     /// Something came from the leader or an observer, whatever it is.
     pub(crate) fn hears(&mut self, link: LinkId, local: &Local, now: Now) {
         if !self.is_link(link) {
-            self.hears_ward(link, local, now);
+            self.hears_observer(link, local, now);
             return;
         }
         let level = match &self.stage {

@@ -17,14 +17,14 @@ pub(super) enum Asked {
     /// This server, for a client of its own.
     Client(Returning),
     /// An observer of this server.
-    Ward(SessionId, LinkId),
+    ObserverLink(SessionId, LinkId),
 }
 
 impl Asked {
     fn session(self) -> SessionId {
         match self {
             Self::Client(who) => who.session,
-            Self::Ward(session, _) => session,
+            Self::ObserverLink(session, _) => session,
         }
     }
 }
@@ -45,7 +45,7 @@ impl Revalidations {
     }
 
     /// The session of this client needs no answer of the leader.
-    pub(super) fn lives(&mut self, who: Returning) {
+    pub(super) fn is_alive(&mut self, who: Returning) {
         self.answered.push_back((who, true));
     }
 
@@ -83,19 +83,19 @@ mod tests {
         };
         let mut asked = Revalidations::default();
         asked.asked(client(1));
-        asked.asked(Asked::Ward(SessionId(8), LinkId(2)));
+        asked.asked(Asked::ObserverLink(SessionId(8), LinkId(2)));
         asked.asked(client(2));
         assert!(asked.answered(SessionId(9), true).is_none());
         assert!(matches!(asked.answered(session, false), Some(Asked::Client(w)) if w.conn.0 == 1));
         assert!(matches!(asked.synced(ConnId(1)), Some((_, false))));
         assert!(asked.synced(ConnId(2)).is_none(), "there is no answer yet");
         assert!(matches!(asked.answered(session, true), Some(Asked::Client(w)) if w.conn.0 == 2));
-        let ward = asked.answered(SessionId(8), true);
-        assert!(matches!(ward, Some(Asked::Ward(_, LinkId(2)))));
+        let observer = asked.answered(SessionId(8), true);
+        assert!(matches!(observer, Some(Asked::ObserverLink(_, LinkId(2)))));
         assert!(
             asked
                 .synced(ConnId(2))
-                .is_some_and(|(w, lives)| lives && w.session == session)
+                .is_some_and(|(w, is_alive)| is_alive && w.session == session)
         );
         assert!(asked.synced(ConnId(2)).is_none());
     }

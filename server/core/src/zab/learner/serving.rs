@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use zk_wire::client::OpCode;
 use zk_wire::jute::Writer;
-use zk_wire::quorum::{Comparison, ForwardedRequest, HandOver, Packet};
+use zk_wire::quorum::{Comparison, ForwardedRequest, Packet, Transfer};
 use zk_wire::txn::TxnBody;
 use zk_wire::{SessionId, Sid, Xid, Zxid};
 
@@ -16,7 +16,7 @@ use crate::peer::ballot::Next;
 use crate::peer::configs::config_of;
 use crate::peer::disk::After;
 use crate::peer::local::Local;
-use crate::peer::turning::Turning;
+use crate::peer::role_change::RoleChange;
 use crate::request::order::{Returning, Submission, Submitted};
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::Now;
@@ -57,7 +57,7 @@ impl Learner {
                 self.apply(&entry, None, local, now, out)
             }
             Packet::Ping { zxid } => {
-                self.ping_wards(local, now, out);
+                self.ping_observers(local, now, out);
                 let touched = std::mem::take(&mut self.touched).into_iter().collect();
                 let packet = Packet::PingReply { zxid, touched };
                 out.push(Output::ToLink {
@@ -70,7 +70,7 @@ impl Learner {
                 self.revalidated(session, valid, local, out);
                 Ok(())
             }
-            Packet::HandOver(step) => self.hand_over(step, local, out),
+            Packet::Transfer(step) => self.transfer(step, local, out),
             Packet::Comparison(step) => self.compare(step, local, out),
             Packet::Heartbeat(beat) => {
                 self.pulse.beats(beat);
@@ -90,12 +90,12 @@ impl Learner {
     fn synced(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.syncs.pop_front() {
             Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
-            Some(Syncing::Ward(link)) => self.ward_synced(link, out),
+            Some(Syncing::ObserverLink(link)) => self.observer_synced(link, out),
             Some(Syncing::Return(conn)) => {
-                let Some((who, lives)) = self.revalidations.synced(conn) else {
+                let Some((who, is_alive)) = self.revalidations.synced(conn) else {
                     return;
                 };
-                if local.settle_session(conn, lives, out) {
+                if local.settle_session(conn, is_alive, out) {
                     // Its client hears of it only now.
                     let (session, timeout_ms) = (who.session, who.timeout_ms);
                     local.local_sessions.touch(session, timeout_ms, now.mono);
@@ -106,16 +106,16 @@ impl Learner {
         }
     }
 
-    /// The leader passes on the lead: to this server, if it has everything and all of it is
+    /// The leader transfers the leadership: to this server, if it has everything and all of it is
     /// committed, or to another.
-    fn hand_over(
+    fn transfer(
         &mut self,
-        step: HandOver,
+        step: Transfer,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let (leader, why) = match step {
-            HandOver::Offer(zxid) => {
+            Transfer::Offer(zxid) => {
                 let me = local.cfg.sid;
                 // What was before the epoch, every learner that serves has: as a log, or as a snapshot of
                 // the leader's, which says that it is of the beginning of the epoch.
@@ -123,44 +123,44 @@ impl Learner {
                 let level =
                     local.last_logged.max(begin) == zxid.max(begin) && self.pending.is_empty();
                 let fit = local.ensemble.is_voter(me) && !self.observer;
-                let takes = fit && (level || local.cfg.bugs.hands_over_too_early());
+                let takes = fit && (level || local.cfg.bugs.transfers_too_early());
                 let answer = if takes {
-                    HandOver::Accepted
+                    Transfer::Accepted
                 } else {
-                    HandOver::Refused
+                    Transfer::Refused
                 };
                 out.push(Output::ToLink {
                     link: self.link,
-                    packet: Packet::HandOver(answer),
+                    packet: Packet::Transfer(answer),
                 });
                 if !takes {
                     return Ok(());
                 }
                 (me, "leadership transferred to this server".to_owned())
             }
-            HandOver::Follow(leader) if local.ensemble.is_voter(leader) => {
+            Transfer::Follow(leader) if local.ensemble.is_voter(leader) => {
                 (leader, format!("leadership transferred to server {leader}"))
             }
-            HandOver::MayLeave => {
+            Transfer::MayLeave => {
                 out.push(Output::Event(PeerEvent::MayLeave));
                 return Ok(());
             }
-            HandOver::Moved(session) => {
+            Transfer::Moved(session) => {
                 self.moved_away(session, local, out);
                 return Ok(());
             }
-            HandOver::GivesUp => {
+            Transfer::GivesUp => {
                 self.leader_gives_up = true;
                 return Ok(());
             }
-            HandOver::Follow(_) | HandOver::Accepted | HandOver::Refused | HandOver::Leaves => {
+            Transfer::Follow(_) | Transfer::Accepted | Transfer::Refused | Transfer::Leaves => {
                 return Ok(());
             }
         };
         let cause = if leader == self.leader {
             ElectionCause::RollOver
         } else {
-            ElectionCause::HandOver
+            ElectionCause::Transfer
         };
         local.ballot.next = Some(Next::Designated { leader, cause });
         Err(RoleOver(why))
@@ -195,7 +195,7 @@ impl Learner {
                     link: self.link,
                     packet: Packet::Comparison(step),
                 });
-                self.ask_wards(out);
+                self.ask_observers(out);
                 Ok(())
             }
             Comparison::Outvoted => {
@@ -272,18 +272,18 @@ impl Learner {
         }
         local.apply_committed(entry, out);
         self.tell_if_it_differs(local, now, out);
-        self.tell_wards(entry, leader, local, out);
+        self.tell_observers(entry, leader, local, out);
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
             let stays = leader == self.leader && local.ballot.designated.is_none();
             if !stays && self.leader_gives_up {
-                local.resuming.parting.given_up();
+                local.resuming.epoch_end.given_up();
             }
-            if !stays || !local.clients.can_hold() || local.turning.is_some() {
+            if !stays || !local.clients.can_hold() || local.role_change.is_some() {
                 return Err(RoleOver("the members changed".into()));
             }
-            local.turning = Some(Turning::begin(now, local.cfg.tick_ms));
+            local.role_change = Some(RoleChange::begin(now, local.cfg.tick_ms));
         }
         Ok(())
     }
@@ -351,8 +351,8 @@ impl Learner {
     /// sync behind that is through: then whatever its earlier connections had asked, from wherever,
     /// is applied here or was refused.
     pub(crate) fn reopen_session(&mut self, who: Returning, me: Sid, out: &mut Outputs) {
-        if let Some(master) = &mut self.master {
-            master.returns_to(who.session, me);
+        if let Some(observer_master) = &mut self.observer_master {
+            observer_master.returns_to(who.session, me);
         }
         self.revalidations.asked(Asked::Client(who));
         self.ask_about(who.session, who.timeout_ms, out);
@@ -361,7 +361,7 @@ impl Learner {
 
     /// The same for a session that nobody else knows.
     pub(crate) fn return_local(&mut self, who: Returning, out: &mut Outputs) {
-        self.revalidations.lives(who);
+        self.revalidations.is_alive(who);
         self.sync_before(who, out);
     }
 
@@ -396,10 +396,10 @@ impl Learner {
 
     /// Asks to be let go: the leader answers when a quorum follows without this server.
     pub(crate) fn leave(&self, out: &mut Outputs) {
-        if self.leader_hands_over && matches!(self.stage, Stage::Serving) {
+        if self.leader_supports_transfer && matches!(self.stage, Stage::Serving) {
             out.push(Output::ToLink {
                 link: self.link,
-                packet: Packet::HandOver(HandOver::Leaves),
+                packet: Packet::Transfer(Transfer::Leaves),
             });
         }
     }

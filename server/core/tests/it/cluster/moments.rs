@@ -39,7 +39,7 @@ impl Cluster {
                 self.give(to, input);
             } else {
                 let goes_on = self.tick(end);
-                assert!(goes_on, "it never comes:\n{}", self.story.join("\n"));
+                assert!(goes_on, "it never comes:\n{}", self.trace.join("\n"));
             }
         }
     }

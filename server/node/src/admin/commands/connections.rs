@@ -52,7 +52,7 @@ fn by_port(monitor: &Monitor, show: impl Fn(&Client) -> Members) -> Members {
 }
 
 fn brief_members(client: &Client) -> Members {
-    let waiting = client.gate.unanswered() as u64;
+    let waiting = client.throttle.unanswered() as u64;
     vec![
         (
             "remote_socket_address".into(),

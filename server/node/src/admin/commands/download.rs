@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_who_does_not_read_loses_the_place_and_is_told() {
+    async fn a_reader_who_does_not_read_loses_the_place_and_is_informed() {
         let places = Arc::new(Semaphore::new(1));
         let place = places.clone().acquire_owned().await.unwrap();
         let (content, file) = on_disk(PIECE_LEN * 4);

@@ -123,7 +123,7 @@ mod tests {
     use crate::clock::Clock;
     use crate::config::{Flags, Settings};
     use crate::query::Queries;
-    use crate::tellers::Tellers;
+    use crate::telemetry::Telemetry;
 
     #[tokio::test]
     async fn what_cannot_be_made_is_counted() {
@@ -133,10 +133,10 @@ mod tests {
         std::fs::write(&file, text).unwrap();
         let settings = Settings::load(&file, None, &Flags::default()).unwrap();
         let clock = Clock::start();
-        let tellers =
-            Tellers::start(&settings, None, Log::unread(), clock, &Handle::current()).unwrap();
+        let telemetry =
+            Telemetry::start(&settings, None, Log::unread(), clock, &Handle::current()).unwrap();
         let (queries, asked) = Queries::channel();
-        let monitor = Arc::new(Monitor::new(clock, settings, queries, tellers));
+        let monitor = Arc::new(Monitor::new(clock, settings, queries, telemetry));
         // The core has stopped.
         drop(asked);
         let answer = take(&monitor, &Snapshots::default(), &HashMap::new()).await;

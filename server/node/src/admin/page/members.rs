@@ -1,5 +1,5 @@
 //! The members as this server knows them: all that are in the config, and the learners that a leader feeds
-//! beside those. How level the others are, only the leader knows.
+//! beside those. Whether the others are in sync, only the leader knows.
 
 use std::collections::BTreeSet;
 
@@ -21,9 +21,9 @@ pub(super) enum Condition {
     Serving,
     /// This server, which serves nobody.
     NotServing,
-    /// It is level with the leader.
+    /// It is in sync with the leader.
     Synced,
-    /// The leader brings it level.
+    /// The leader synchronizes it.
     Syncing,
     /// It does not follow the leader.
     Away,
@@ -141,7 +141,7 @@ pub(super) struct Health {
     /// healthy, degraded (a voter is away or catches up), unavailable (there is no leader), or available where
     /// only the leader knows more.
     state: &'static str,
-    /// Voters that are level, this one included; `None`: only the leader knows.
+    /// Voters that are in sync, this one included; `None`: only the leader knows.
     synced: Option<usize>,
     /// Voters in the config.
     voters: usize,
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_under_way_is_told_of_each_member() {
+    fn a_change_under_way_is_reported_each_member() {
         let (now, next, zones) = (membership(NOW), membership(NEXT), Zones::default());
         let view = View {
             proposed: Some(&next),

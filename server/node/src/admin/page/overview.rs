@@ -12,7 +12,7 @@ use zk_wire::election::ServerState;
 use super::Shared;
 use super::members::{Health, Member, View};
 use super::names;
-use super::talkers::{self, Talkers};
+use super::top_clients::{self, TopClients};
 use crate::admin::{StatusPage, status_page};
 use crate::client_port::Client;
 use crate::config::BindAddress;
@@ -43,7 +43,8 @@ struct Overview {
     /// Newest first.
     elections: Vec<Election>,
     fsync: Fsync,
-    talkers: Talkers,
+    #[serde(rename = "talkers")]
+    top_clients: TopClients,
     limits: Vec<Limit>,
 }
 
@@ -133,7 +134,7 @@ fn overview(monitor: &Monitor) -> Overview {
         members,
         elections: monitor.history.elections(),
         fsync: fsync(monitor),
-        talkers: Talkers::of(&clients),
+        top_clients: TopClients::of(&clients),
         limits: limits(monitor, &clients),
     }
 }
@@ -205,7 +206,7 @@ fn limits(monitor: &Monitor, clients: &[Arc<Client>]) -> Vec<Limit> {
         Limit {
             key: "maxClientCnxns",
             what: "connections from one IP address",
-            used: Some(talkers::most_of_one_address(clients)),
+            used: Some(top_clients::most_of_one_address(clients)),
             max: in_force.settings.connections_per_ip_max.map(count),
             reached: None,
         },

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// A stream ends after this long, and its reader comes again: so a place does not stay with a reader that
 /// is gone without a word, and a login that is no good any more counts no longer.
-const LIFE_MAX: Duration = Duration::from_secs(300);
+const DURATION_MAX: Duration = Duration::from_secs(300);
 
 /// Room for streams.
 pub(super) type Places = Arc<Semaphore>;
@@ -55,7 +55,7 @@ pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response
 
 /// Hands out overviews until nobody reads them, or the time is over.
 async fn feed(shared: Arc<Shared>, sender: mpsc::Sender<Arc<str>>, place: OwnedSemaphorePermit) {
-    let end = Instant::now() + LIFE_MAX;
+    let end = Instant::now() + DURATION_MAX;
     let mut ticks = interval(PAUSE);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while Instant::now() < end {

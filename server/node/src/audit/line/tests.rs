@@ -15,7 +15,7 @@ fn who() -> Asker {
 }
 
 /// The lines of a write, without what they say of who asks.
-fn told(request: &Request, outcome: Option<TxnOutcome>) -> Vec<String> {
+fn reported(request: &Request, outcome: Option<TxnOutcome>) -> Vec<String> {
     let entry = Entry::Core(Audited::Write {
         who: who(),
         op: request.op(),
@@ -53,19 +53,19 @@ fn made(path: &str) -> TxnOutcome {
 }
 
 #[test]
-fn writes_are_told_as_by_apache() {
+fn writes_are_reported_as_by_apache() {
     let (asked, op) = create("/a-", 3, CreateOp::Create);
     let request = Request::Create { create: asked, op };
     assert_eq!(
-        told(&request, Some(made("/a-0000000007"))),
+        reported(&request, Some(made("/a-0000000007"))),
         ["create znode=/a-0000000007 znode_type=ephemeral_sequential success"]
     );
     assert_eq!(
-        told(&request, Some(TxnOutcome::Failed(-102))),
+        reported(&request, Some(TxnOutcome::Failed(-102))),
         ["create znode=/a- znode_type=ephemeral_sequential failure"]
     );
     assert_eq!(
-        told(&request, None),
+        reported(&request, None),
         ["create znode=/a- znode_type=ephemeral_sequential invoked"]
     );
     let path = "/a".to_owned();
@@ -78,16 +78,16 @@ fn writes_are_told_as_by_apache() {
         version: -1,
     };
     assert_eq!(
-        told(&set_acl, Some(TxnOutcome::AclSet(Stat::default()))),
+        reported(&set_acl, Some(TxnOutcome::AclSet(Stat::default()))),
         ["setAcl znode=/a acl=world:anyone:cdrwaworld:null:r success"]
     );
     let delete = Request::Delete { path, version: -1 };
-    let deleted = told(&delete, Some(TxnOutcome::Deleted));
+    let deleted = reported(&delete, Some(TxnOutcome::Deleted));
     assert_eq!(deleted, ["delete znode=/a success"]);
 }
 
 #[test]
-fn a_multi_is_told_by_its_changes_or_as_one() {
+fn a_multi_is_reported_by_its_changes_or_as_one() {
     let creates = [
         create("/a", 0, CreateOp::Create2),
         create("/b-", 2, CreateOp::Create),
@@ -117,7 +117,7 @@ fn a_multi_is_told_by_its_changes_or_as_one() {
         TxnOutcome::DataSet(Stat::default()),
     ];
     assert_eq!(
-        told(&request, Some(TxnOutcome::Multi(outcomes))),
+        reported(&request, Some(TxnOutcome::Multi(outcomes))),
         [
             "create znode=/a znode_type=persistent success",
             "create znode=/b-0000000000 success",
@@ -126,12 +126,12 @@ fn a_multi_is_told_by_its_changes_or_as_one() {
         ]
     );
     let failed = [0, -101, -2, -2, -2].map(TxnOutcome::Failed).to_vec();
-    let told = told(&request, Some(TxnOutcome::Multi(failed)));
-    assert_eq!(told, ["multiOperation failure"]);
+    let reported = reported(&request, Some(TxnOutcome::Multi(failed)));
+    assert_eq!(reported, ["multiOperation failure"]);
 }
 
 #[test]
-fn logins_and_what_a_server_does_are_told() {
+fn logins_and_what_a_server_does_are_reported() {
     let login = |proven| {
         let (who, scheme) = (who(), Some("digest".to_owned()));
         Entry::Core(Audited::Login {
@@ -174,7 +174,7 @@ fn what_clients_write_does_not_look_like_lines_of_the_log() {
 }
 
 #[test]
-fn a_write_that_does_not_decode_is_told_without_its_path() {
+fn a_write_that_does_not_decode_is_reported_without_its_path() {
     let body = Bytes::from_static(&[0xff; 4]);
     let lines = of_write(&who(), OpCode::Delete, &body, Some(&TxnOutcome::Failed(-5)));
     let lines: Vec<String> = lines.iter().map(text).collect();

@@ -40,7 +40,7 @@ pub enum ClientError {
     /// A certificate or key that cannot be used.
     #[error("{}: {why}", file.display())]
     Tls {
-        /// Which.
+        /// Path of the file.
         file: PathBuf,
         /// What is wrong.
         why: String,

@@ -69,7 +69,7 @@ pub(super) struct Session {
     /// Which server is next.
     turn: usize,
     /// What was last said about servers that do not answer, so that it is not said again and again.
-    complaint: String,
+    problem: String,
 }
 
 impl Session {
@@ -94,7 +94,7 @@ impl Session {
             identities: Vec::new(),
             watches: Watches::default(),
             turn,
-            complaint: String::new(),
+            problem: String::new(),
         }
     }
 
@@ -148,7 +148,7 @@ impl Session {
                         self.enter(state, Some(word)).await;
                         return Ok(connection);
                     }
-                    Err(why) => self.complain(why),
+                    Err(why) => self.warn(why),
                 }
             }
             // Nobody is there: who waits is told so, and may ask again.
@@ -197,10 +197,10 @@ impl Session {
         }
     }
 
-    fn complain(&mut self, why: String) {
-        if self.complaint != why {
+    fn warn(&mut self, why: String) {
+        if self.problem != why {
             warn!("{why}");
-            self.complaint = why;
+            self.problem = why;
         }
     }
 

@@ -115,7 +115,7 @@ async fn set_below(
     if all_done {
         Ok(())
     } else {
-        Err(Failure::told())
+        Err(Failure::reported())
     }
 }
 

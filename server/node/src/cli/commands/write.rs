@@ -135,7 +135,7 @@ pub(super) async fn delete_all(cx: &mut Context<'_>, parsed: &Parsed) -> Result<
         if cx.client.delete_all(part).await.is_err() {
             cx.out
                 .remark("Failed to delete some node(s) in the subtree!");
-            return Err(Failure::told());
+            return Err(Failure::reported());
         }
     }
     cx.out.field("path", root);

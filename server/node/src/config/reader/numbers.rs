@@ -1,4 +1,4 @@
-//! Numbers and truth values, read as Apache reads them.
+//! Numbers and booleans, read as Apache reads them.
 //!
 //! `QuorumPeerConfig` takes the keys that it has a field for with `Integer.parseInt` and refuses what is none. All
 //! others are system properties: `Integer.getInteger` passes over what it cannot read, `Boolean.getBoolean` takes

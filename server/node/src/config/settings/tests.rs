@@ -75,7 +75,7 @@ fn members_are_read_and_the_own_line_gives_the_client_port() {
 }
 
 #[test]
-fn one_server_line_runs_standalone_unless_told_otherwise() {
+fn one_server_line_runs_standalone_by_default() {
     let text = format!("{BASE}server.1=a:2888:3888\n");
     assert!(matches!(load(&text, None).unwrap().mode, Mode::Standalone));
     let text = format!("{text}standaloneEnabled=false\n");

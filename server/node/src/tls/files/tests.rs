@@ -83,7 +83,7 @@ const PKCS12: [Open; 2] = [
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "one row per fault")]
-fn each_fault_of_a_store_is_told_from_the_others() {
+fn each_fault_of_a_store_is_distinguished_from_the_others() {
     let two = || Fault::SeveralKeys(vec!["one".into(), "two".into()]);
     let key_password = || Fault::KeyPassword(Some("server".into()));
     for (name, [identity, trusted], password, own, authorities) in [

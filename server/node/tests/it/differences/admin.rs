@@ -46,7 +46,7 @@ fn a_snapshot_is_sent_and_not_written() {
 }
 
 #[test]
-fn metrics_are_told_while_nobody_leads() {
+fn metrics_are_reported_while_nobody_leads() {
     let dir = tempfile::tempdir().unwrap();
     let one_of_three = &ensemble::configs(dir.path())[0];
     let server = Server::start(one_of_three);
@@ -69,7 +69,7 @@ fn passwords_are_not_among_the_system_properties() {
 }
 
 #[test]
-fn the_trace_mask_is_kept_and_told() {
+fn the_trace_mask_is_kept_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), "");
     assert_ne!(word(&server.client, "gtmk"), "513");

@@ -1,4 +1,4 @@
-//! What `docs/differences.md` says of a running server, where it is no part of the other stories.
+//! What `docs/differences.md` says of a running server, where it is no part of the other scenarios.
 
 mod admin;
 mod members;

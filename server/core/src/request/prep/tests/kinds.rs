@@ -61,9 +61,9 @@ fn the_operation_decides_the_kind_and_the_flags_the_rest() {
         assert_eq!(kind(CreateOp::Ttl, 0, ttl_ms, true), Err(-8));
         assert_eq!(kind(CreateOp::Ttl, 7, ttl_ms, false), Err(-8));
     }
-    assert_eq!(b.db.swept().count(), 6);
+    assert_eq!(b.db.containers_and_ttls().count(), 6);
     assert_eq!(b.db.ephemeral_count(), 2);
-    for path in b.db.swept() {
+    for path in b.db.containers_and_ttls() {
         assert_eq!(b.db.node(&path).unwrap().stat().ephemeral_owner, 0);
     }
 }
@@ -72,26 +72,26 @@ fn the_operation_decides_the_kind_and_the_flags_the_rest() {
 fn containers_and_ttl_nodes_have_children_and_go_when_they_have_none() {
     let mut b = Bench::new();
     b.cfg.kinds.extended_types = true;
-    let sweep = |path: &str| Write::Sweep { path: path.into() };
+    let cleanup = |path: &str| Write::DeleteContainer { path: path.into() };
     check(&mut b, make(CreateOp::Container, "/c", 4, NO_TTL), 0);
     check(&mut b, make(CreateOp::Ttl, "/t", 5, 1), 0);
     check(&mut b, create("/c/e", 1), 0);
     check(&mut b, make(CreateOp::Container, "/t/c", 4, NO_TTL), 0);
     b.apply();
-    check(&mut b, sweep("/c"), -111);
-    check(&mut b, sweep("/c/e"), -103);
-    check(&mut b, sweep("/"), -8);
-    check(&mut b, sweep("/none"), -101);
+    check(&mut b, cleanup("/c"), -111);
+    check(&mut b, cleanup("/c/e"), -103);
+    check(&mut b, cleanup("/"), -8);
+    check(&mut b, cleanup("/none"), -101);
     check(&mut b, delete("/c/e", -1), 0);
-    check(&mut b, sweep("/c"), 0);
-    check(&mut b, sweep("/c"), -101);
+    check(&mut b, cleanup("/c"), 0);
+    check(&mut b, cleanup("/c"), -101);
     check(&mut b, create("/c/late", 0), -101);
-    check(&mut b, sweep("/t/c"), 0);
+    check(&mut b, cleanup("/t/c"), 0);
     b.apply();
-    assert_eq!(b.db.swept().collect::<Vec<_>>(), ["/t"]);
+    assert_eq!(b.db.containers_and_ttls().collect::<Vec<_>>(), ["/t"]);
     check(&mut b, delete("/t", -1), 0);
     b.apply();
-    assert_eq!(b.db.swept().count(), 0);
+    assert_eq!(b.db.containers_and_ttls().count(), 0);
 }
 
 #[test]

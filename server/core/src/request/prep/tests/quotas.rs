@@ -83,10 +83,10 @@ fn a_limit_counts_only_for_writes_that_need_more_of_what_it_limits() {
     ] {
         let mut b = limited(limits);
         check(&mut b, write.clone(), code);
-        let told: &[&str] = if code == 0 { &[] } else { &["q"] };
+        let reported: &[&str] = if code == 0 { &[] } else { &["q"] };
         let over = b.out.take_over_quota();
         assert!(
-            over.iter().map(|n| &**n).eq(told.iter().copied()),
+            over.iter().map(|n| &**n).eq(reported.iter().copied()),
             "{limits} {over:?}"
         );
         assert!(b.out.take_over_quota().is_empty(), "it is told once");

@@ -1,0 +1,123 @@
+//! What is said of backups, and when the record of them is written anew.
+
+use super::*;
+use crate::ensemble::observe::Fault;
+use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_backup};
+use crate::members::BackupReport;
+
+/// What is said after this change.
+fn said(change: impl FnOnce(&mut BackupPod)) -> (ConditionStatus, &'static str, String) {
+    let ensemble = valid_with_backup();
+    let mut observed = healthy(&ensemble, 1);
+    change(&mut observed.backup);
+    let condition = condition(&ensemble, &observed, now()).unwrap();
+    (condition.status, condition.reason, condition.message)
+}
+
+/// The same where the agent says something else.
+fn reported(change: impl FnOnce(&mut BackupReport)) -> (ConditionStatus, &'static str, String) {
+    said(|backup| change(backup.report.as_mut().unwrap()))
+}
+
+#[test]
+fn a_backup_that_is_late_or_fails_is_not_healthy() {
+    let three = valid(3);
+    assert_eq!(condition(&three, &healthy(&three, 1), now()), None);
+    let (status, reason, message) = said(|_| {});
+    assert_eq!((status, reason), (ConditionStatus::True, "UpToDate"));
+    assert_eq!(message, "all writes are in s3://backups/demo");
+    let late = reported(|report| report.archived_at = Some(seconds_ago(LATE_S + 1)));
+    assert_eq!((late.0, late.1), (ConditionStatus::False, "BackupLate"));
+    let (status, reason, message) =
+        reported(|report| report.error = Some("access denied".to_owned()));
+    assert_eq!((status, reason), (ConditionStatus::False, "BackupFailed"));
+    assert_eq!(
+        message,
+        "the backup to s3://backups/demo fails: access denied"
+    );
+    let first = reported(|report| report.archived_at = None);
+    assert_eq!(
+        (first.0, first.1),
+        (ConditionStatus::Unknown, "BackupStarting")
+    );
+}
+
+#[test]
+fn an_agent_that_does_not_answer_has_time_to_start() {
+    let silent_for = |seconds: i64| {
+        said(|backup| {
+            backup.report = None;
+            let pod = backup.pod.as_mut().unwrap();
+            (pod.ready_since, pod.unready_since) = (None, Some(seconds_ago(seconds)));
+        })
+    };
+    assert_eq!(silent_for(START_GRACE_S).1, "BackupStarting");
+    assert_eq!(silent_for(START_GRACE_S + 1).1, "BackupNotAnswering");
+    let (status, reason, message) = said(|backup| {
+        backup.report = None;
+        let pod = backup.pod.as_mut().unwrap();
+        pod.trouble = Some("container backup: secret not found".to_owned());
+        pod.fault = Some(Fault::Container);
+    });
+    assert_eq!(
+        (status, reason),
+        (ConditionStatus::False, "BackupNotRunning")
+    );
+    assert!(message.contains("secret not found"), "{message}");
+}
+
+#[test]
+fn an_agent_that_asks_a_server_that_starts_does_not_fail() {
+    let fails_for = |seconds: i64| {
+        said(|backup| {
+            let pod = backup.pod.as_mut().unwrap();
+            (pod.ready_since, pod.unready_since) = (None, Some(seconds_ago(seconds)));
+            let report = backup.report.as_mut().unwrap();
+            report.archived_at = None;
+            report.error = Some("connection refused".to_owned());
+        })
+    };
+    assert_eq!(fails_for(START_GRACE_S).1, "BackupStarting");
+    assert_eq!(fails_for(START_GRACE_S + 1).1, "BackupFailed");
+}
+
+#[test]
+fn an_agent_that_ends_again_and_again_fails_while_it_runs_too() {
+    let ended = |archived: Option<Timestamp>| {
+        said(|backup| {
+            backup.end = Some("ended with code 1: of another ensemble".to_owned());
+            backup.report.as_mut().unwrap().archived_at = archived;
+        })
+    };
+    let (status, reason, message) = ended(None);
+    assert_eq!((status, reason), (ConditionStatus::False, "BackupFailed"));
+    assert!(message.ends_with("of another ensemble"), "{message}");
+    assert_eq!(ended(Some(now())).1, "UpToDate");
+}
+
+#[test]
+fn the_record_goes_on_in_steps_and_at_once_when_the_backup_fails() {
+    let ensemble = valid_with_backup();
+    let record = |before: Option<&BackupStatus>, archived: i64, error: Option<&str>| {
+        let mut observed = healthy(&ensemble, 1);
+        let report = observed.backup.report.as_mut().unwrap();
+        report.archived_at = Some(seconds_ago(archived));
+        report.error = error.map(str::to_owned);
+        on_record(before, &ensemble, &observed).unwrap()
+    };
+    let first = record(None, 1000, None);
+    assert_eq!(first.archived_until, Some(Time(seconds_ago(1000))));
+    assert_eq!(record(Some(&first), 1000 - RECORD_STEP_S + 1, None), first);
+    let next = record(Some(&first), 1000 - RECORD_STEP_S, None);
+    assert_eq!(next.archived_until, Some(Time(seconds_ago(400))));
+    let fails = record(Some(&next), 390, Some("denied, request 4F1 of host a9=="));
+    assert_eq!(fails.archived_until, Some(Time(seconds_ago(390))));
+    // Each try has another number.
+    let still = record(Some(&fails), 390, Some("denied, request 77A of host b3=="));
+    assert_eq!(still, fails);
+    let mut silent = healthy(&ensemble, 1);
+    silent.backup = BackupPod::default();
+    let kept = on_record(Some(&next), &ensemble, &silent);
+    assert_eq!(kept, Some(next));
+    assert_eq!(on_record(Some(&fails), &valid(3), &silent), None);
+}

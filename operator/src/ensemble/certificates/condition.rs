@@ -1,0 +1,179 @@
+//! What the certificates mean for the ensemble, as a condition. Pure.
+
+use k8s_openapi::jiff::Timestamp;
+
+use super::CertificateSource;
+use super::cert_manager::Requested;
+use super::decide::renewal;
+use super::names::covers;
+use super::read::{Certificates, Leaf, Seen};
+use crate::crd::{PeerTlsMode, condition_type};
+use crate::ensemble::plan::{Condition, ConditionStatus};
+use crate::ensemble::validate::ValidatedEnsemble;
+
+/// A certificate that somebody else keeps and that ends sooner than this is called short-lived: whoever
+/// should have renewed it did not. Seconds.
+const SHORT_S: i64 = 3 * 86_400;
+
+/// Whether servers can start with what is there: there is no TLS, or a certificate that fits.
+pub fn usable(ensemble: &ValidatedEnsemble, seen: Option<&Certificates>) -> bool {
+    !ensemble.tls.is_on() || usable_leaf(ensemble, seen).is_ok()
+}
+
+/// Returns the condition; `None` without TLS. Its message stays the same as long as the certificate does.
+pub fn condition(
+    ensemble: &ValidatedEnsemble,
+    seen: Option<&Certificates>,
+    now: Timestamp,
+) -> Option<Condition> {
+    if !ensemble.tls.is_on() {
+        return None;
+    }
+    let new = |status, reason, message: String| {
+        Condition::new(condition_type::CERTIFICATES_VALID, status, reason, message)
+    };
+    if let Some(forbidden) = &ensemble.forbidden {
+        return Some(new(
+            ConditionStatus::False,
+            forbidden.reason(),
+            forbidden.to_string(),
+        ));
+    }
+    let leaf = match usable_leaf(ensemble, seen) {
+        Ok(leaf) => leaf,
+        Err((reason, message)) => return Some(new(ConditionStatus::False, reason, message)),
+    };
+    let certificate = &leaf.certificate;
+    let (secret, ends) = (ensemble.tls_secret_name(), certificate.not_after);
+    let left = ends.as_second() - now.as_second();
+    Some(if left <= 0 {
+        let message = format!("the certificate in Secret {secret} expired at {ends}; renew it");
+        new(ConditionStatus::False, "Ended", message)
+    } else if certificate.not_before > now {
+        let begins = certificate.not_before;
+        let message = format!("the certificate in Secret {secret} is not valid before {begins}");
+        new(ConditionStatus::False, "NotYetValid", message)
+    } else if ensemble.tls.source == CertificateSource::Own {
+        let renewal = renewal(certificate);
+        let message = format!(
+            "the certificate is valid until {ends}, and the operator renews it after \
+                               {renewal}"
+        );
+        new(ConditionStatus::True, "Renewed", message)
+    } else if left < SHORT_S {
+        let message = format!(
+            "the certificate in Secret {secret} expires at {ends}; find out why it has not been renewed"
+        );
+        new(ConditionStatus::True, "EndsSoon", message)
+    } else if ensemble.tls.issuer().is_some() {
+        let message =
+            format!("the certificate is valid until {ends}, and cert-manager renews it before");
+        new(ConditionStatus::True, "Issued", message)
+    } else {
+        let message =
+            format!("the certificate is valid until {ends}; renew it in Secret {secret} before");
+        new(ConditionStatus::True, "Given", message)
+    })
+}
+
+/// The certificate, if servers can start with it, or the reason and what to do.
+fn usable_leaf<'a>(
+    ensemble: &ValidatedEnsemble,
+    seen: Option<&'a Certificates>,
+) -> Result<&'a Leaf, (&'static str, String)> {
+    let secret = ensemble.tls_secret_name();
+    let given = ensemble.tls.source != CertificateSource::Own;
+    let issuer = ensemble.tls.issuer();
+    if let Some(why) = seen.and_then(|seen| seen.refused.as_ref()) {
+        let message = format!(
+            "Secret {secret} {why}, so servers may not use it; set tls.secretName to a Secret with a \
+             certificate for this ensemble, or remove it"
+        );
+        return Err(("SecretRefused", message));
+    }
+    // What an issuer signed before somebody forbade to ask it is used further.
+    let request = seen.and_then(|seen| seen.request.as_ref());
+    let asked = matches!(request, Some(Requested::AsWanted(_) | Requested::Different));
+    if let Some(forbidden) = ensemble.forbidden.as_ref().filter(|_| !asked) {
+        return Err((forbidden.reason(), forbidden.to_string()));
+    }
+    let leaf = match seen.map(|seen| &seen.leaf) {
+        Some(Seen::Usable(leaf)) => leaf,
+        Some(Seen::Absent) | None if issuer.is_some() => {
+            return Err(waits_for_issuer(&secret, request));
+        }
+        Some(Seen::Unusable(why)) if given => {
+            let message = format!(
+                "Secret {secret} cannot be used: {why}; put a certificate and its key into tls.crt and \
+                 tls.key, and for TLS between servers the trusted CAs into ca.crt"
+            );
+            return Err(("SecretUnusable", message));
+        }
+        Some(Seen::Absent) | None if given => {
+            let message = format!(
+                "tls.secretName names Secret {secret}, which does not exist; create it, or remove \
+                 tls.secretName"
+            );
+            return Err(("SecretMissing", message));
+        }
+        Some(Seen::Unusable(_) | Seen::Absent) | None => {
+            let message = format!("the operator is creating the certificate in Secret {secret}");
+            return Err(("Issuing", message));
+        }
+    };
+    if given && ensemble.needs_authorities() && leaf.authorities == 0 {
+        let message = format!(
+            "Secret {secret} has no ca.crt, so the servers would trust no certificate; add the CAs to trust"
+        );
+        return Err(("AuthorityMissing", message));
+    }
+    match unnamed(ensemble, leaf) {
+        Some(host) if given => {
+            let message = format!(
+                "the certificate in Secret {secret} is not valid for {host}, so the servers would refuse each \
+                 other; add the name *.{}",
+                host.split_once('.').map_or("", |(_, parent)| parent)
+            );
+            Err(("NamesMissing", message))
+        }
+        _ => Ok(leaf),
+    }
+}
+
+/// Why there is no certificate of an issuer yet.
+fn waits_for_issuer(secret: &str, request: Option<&Requested>) -> (&'static str, String) {
+    match request {
+        Some(Requested::NoKind) => (
+            "IssuerMissing",
+            "tls.issuerRef needs cert-manager, and the cluster has no certificates.cert-manager.io; install \
+             cert-manager, or remove tls.issuerRef"
+                .to_owned(),
+        ),
+        Some(Requested::AsWanted(Some(says))) => (
+            "Issuing",
+            format!("cert-manager has not put a certificate into Secret {secret} yet: {says}"),
+        ),
+        Some(Requested::Absent | Requested::Different | Requested::AsWanted(None)) | None => (
+            "Issuing",
+            format!(
+                "cert-manager has not put a certificate into Secret {secret} yet; see \
+                 kubectl describe certificate {secret}"
+            ),
+        ),
+    }
+}
+
+/// A server that the others would not accept.
+fn unnamed(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
+    if ensemble.tls.peer == PeerTlsMode::Disabled {
+        return None;
+    }
+    let voters = ensemble.wanted().into_iter().map(|id| ensemble.pod_of(id));
+    let groups = ensemble.observers.groups.iter();
+    let observers = groups.flat_map(|group| {
+        let pod = |id| ensemble.observer_pod(group, id);
+        group.wanted().map(pod)
+    });
+    let mut hosts = voters.chain(observers).map(|pod| ensemble.host_of(&pod));
+    hosts.find(|host| !covers(&leaf.certificate.names, host))
+}

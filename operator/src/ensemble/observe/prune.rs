@@ -1,0 +1,228 @@
+//! What is there of an ensemble and not wanted any more.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::{claim_size, is_ours};
+use crate::ensemble::build::pdb;
+use crate::ensemble::validate::ValidatedEnsemble;
+
+/// An object that is to go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prunable {
+    /// Its kind.
+    pub kind: PrunableKind,
+    /// Its name.
+    pub name: String,
+    /// Its uid, the precondition of the deletion.
+    pub uid: String,
+}
+
+/// Kinds of objects that an ensemble may need no more while it is there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PrunableKind {
+    /// Of observers in a zone, or of the backup.
+    StatefulSet,
+    /// For clients in a zone, or of a listener.
+    Service,
+    /// Of voters or of observers.
+    PodDisruptionBudget,
+    /// Around all servers.
+    NetworkPolicy,
+    /// For a Service of the ensemble that this one was migrated from.
+    EndpointSlice,
+}
+
+impl Prunable {
+    /// An object of the ensemble, if it has none of these names and is not being deleted.
+    pub(super) fn unless_wanted(
+        kind: PrunableKind,
+        metadata: &ObjectMeta,
+        wanted: &[String],
+    ) -> Option<Self> {
+        let (name, uid) = (metadata.name.clone()?, metadata.uid.clone()?);
+        let goes = metadata.deletion_timestamp.is_none() && !wanted.contains(&name);
+        goes.then_some(Self { kind, name, uid })
+    }
+}
+
+/// What is there of the ensemble and not wanted: of zones without observers and listeners that went, budgets that would pin a
+/// single voter, and a policy that was switched off.
+pub(super) fn to_prune(
+    ensemble: &ValidatedEnsemble,
+    sets: &[StatefulSet],
+    services: &[Service],
+    budgets: &[PodDisruptionBudget],
+    policies: &[NetworkPolicy],
+) -> Vec<Prunable> {
+    let groups = ensemble.observers.groups.iter();
+    let zones: Vec<String> = groups
+        .map(|group| ensemble.observer_set_name(&group.zone))
+        .collect();
+    let to_go = |kind, metadata: &ObjectMeta, wanted: &[String]| {
+        Prunable::unless_wanted(kind, metadata, wanted).filter(|_| is_ours(metadata, ensemble))
+    };
+    let mut wanted = zones;
+    wanted.push(ensemble.voter_set_name());
+    let backup = ensemble.backup.iter().map(|_| ensemble.backup_set_name());
+    wanted.extend(backup.filter(|name| fits(name, ensemble, sets)));
+    let services_wanted = ensemble.service_names();
+
+    let mut budgets_wanted = Vec::new();
+    if pdb::for_voters(ensemble, ensemble.members()) {
+        budgets_wanted.push(ensemble.voter_set_name());
+    }
+    if !ensemble.observers.groups.is_empty() {
+        budgets_wanted.push(ensemble.observer_budget_name());
+    }
+    let sets = sets
+        .iter()
+        .filter_map(|set| to_go(PrunableKind::StatefulSet, &set.metadata, &wanted));
+    let services = services
+        .iter()
+        .filter_map(|service| to_go(PrunableKind::Service, &service.metadata, &services_wanted));
+    let budgets = budgets.iter().filter_map(|budget| {
+        to_go(
+            PrunableKind::PodDisruptionBudget,
+            &budget.metadata,
+            &budgets_wanted,
+        )
+    });
+    let policy_wanted: Vec<String> = ensemble
+        .network
+        .iter()
+        .map(|_| ensemble.network_policy_name())
+        .collect();
+    let policies = policies.iter().filter_map(|policy| {
+        to_go(
+            PrunableKind::NetworkPolicy,
+            &policy.metadata,
+            &policy_wanted,
+        )
+    });
+    sets.chain(services)
+        .chain(budgets)
+        .chain(policies)
+        .collect()
+}
+
+/// Whether the volume that a StatefulSet of this name makes is as wanted. Its size cannot be changed there, and what is
+/// on the volume of the backup's server is a copy: the set goes with it, and is made anew.
+fn fits(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
+    let mut sets = sets.iter();
+    let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));
+    let size = set.and_then(claim_size);
+    size.is_none_or(|size| size == ensemble.storage_size)
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+    use super::*;
+    use crate::ensemble::build::{Claims, ConfigHashes, build};
+    use crate::ensemble::observers::ObserverSpec;
+    use crate::ensemble::zones::Zones;
+    use crate::fixtures::{valid, valid_with_backup, valid_with_observers};
+    use crate::quantity::Size;
+
+    #[test]
+    fn to_prune_is_what_no_zone_needs_and_nothing_of_the_voters() {
+        let ensemble = valid_with_observers(3);
+        let named = |name: &str, ours: bool| ObjectMeta {
+            name: Some(name.to_owned()),
+            uid: Some(format!("uid-of-{name}")),
+            owner_references: ours.then(|| vec![ensemble.owner.clone()]),
+            ..ObjectMeta::default()
+        };
+        let sets = ["demo-voter", "demo-observer-a", "demo-observer-z"].map(|name| StatefulSet {
+            metadata: named(name, true),
+            ..StatefulSet::default()
+        });
+        let services = [
+            ("demo-peers", true),
+            ("demo-client", true),
+            ("demo-observer-b", true),
+            ("demo-observer-y", true),
+            ("demo-observer-x", false),
+        ]
+        .map(|(name, ours)| Service {
+            metadata: named(name, ours),
+            ..Service::default()
+        });
+        let budgets = ["demo-voter", "demo-observer"].map(|name| PodDisruptionBudget {
+            metadata: named(name, true),
+            ..PodDisruptionBudget::default()
+        });
+        let names = |ensemble: &ValidatedEnsemble| -> Vec<String> {
+            let to_prune = to_prune(ensemble, &sets, &services, &budgets, &[]);
+            to_prune.into_iter().map(|object| object.name).collect()
+        };
+        assert_eq!(names(&ensemble), ["demo-observer-z", "demo-observer-y"]);
+        let single = ValidatedEnsemble {
+            observers: ObserverSpec::default(),
+            ..valid(1)
+        };
+        let all = names(&single);
+        assert!(
+            all.contains(&"demo-voter".to_owned()),
+            "its budget: {all:?}"
+        );
+        assert_eq!(
+            to_prune(&single, &sets, &[], &[], &[])
+                .iter()
+                .filter(|object| object.name == "demo-voter")
+                .count(),
+            0,
+            "and not its StatefulSet"
+        );
+    }
+
+    #[test]
+    fn the_set_of_the_backup_goes_with_it_and_to_have_another_volume() {
+        let mut ensemble = valid_with_backup();
+        let (members, claims) = (ensemble.founders(), Claims::wanted(&ensemble));
+        let (config_hashes, zones) = (ConfigHashes::default(), Zones::default());
+        let built = build(&ensemble, &members, 3, &claims, &config_hashes, &zones);
+        let mut set = built.backup.unwrap();
+        set.metadata.uid = Some("uid".to_owned());
+        let names = |ensemble: &ValidatedEnsemble| -> Vec<String> {
+            let to_prune = to_prune(ensemble, std::slice::from_ref(&set), &[], &[], &[]);
+            to_prune.into_iter().map(|object| object.name).collect()
+        };
+        assert_eq!(names(&ensemble), [] as [&str; 0]);
+        let backup = ensemble.backup.take();
+        assert_eq!(names(&ensemble), ["demo-backup"]);
+        ensemble.backup = backup;
+        ensemble.storage_size = Size::parse(&Quantity("2Gi".to_owned())).unwrap();
+        assert_eq!(names(&ensemble), ["demo-backup"]);
+    }
+
+    #[test]
+    fn a_policy_goes_when_it_is_switched_off_and_only_ours() {
+        let mut ensemble = valid(3);
+        let policy = |ours: bool| NetworkPolicy {
+            metadata: ObjectMeta {
+                name: Some("demo-servers".to_owned()),
+                uid: Some("uid".to_owned()),
+                owner_references: ours.then(|| vec![ensemble.owner.clone()]),
+                ..ObjectMeta::default()
+            },
+            ..NetworkPolicy::default()
+        };
+        let (ours, foreign) = ([policy(true)], [policy(false)]);
+        let gone = to_prune(&ensemble, &[], &[], &[], &ours);
+        assert_eq!(gone.len(), 1);
+        assert_eq!(gone[0].kind, PrunableKind::NetworkPolicy);
+        assert_eq!(to_prune(&ensemble, &[], &[], &[], &foreign), []);
+        ensemble.network = Some(crate::crd::NetworkAccess {
+            enabled: true,
+            client_from: Vec::new(),
+            metrics_from: Vec::new(),
+        });
+        assert_eq!(to_prune(&ensemble, &[], &[], &[], &ours), []);
+    }
+}

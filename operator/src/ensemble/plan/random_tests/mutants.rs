@@ -1,0 +1,116 @@
+//! Planners that do what others did, to their users' loss: the random tests must find each of them.
+
+use super::world::World;
+use crate::crd::Recovery;
+use crate::ensemble::observe::Observed;
+use crate::ensemble::plan::{Place, Plan, RestartReason, Step, plan_towards};
+use crate::ensemble::recovery::Request;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::History;
+
+/// A mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mutant {
+    /// Pods go at once when fewer are wanted, members or not.
+    ShrinksFirst,
+    /// Whoever is empty may vote.
+    FormsWhoeverIsEmpty,
+    /// Servers always start with the list of members that the ensemble began with.
+    ForgetsMembers,
+    /// Outdated pods are restarted whatever the others do.
+    RestartsAtOnce,
+    /// Recovers although a quorum is only silent.
+    GivesUpTheSilent,
+}
+
+impl Mutant {
+    /// Those that random tests come upon.
+    pub(super) const OF_RANDOM_TESTS: [Self; 4] = [
+        Self::GivesUpTheSilent,
+        Self::ShrinksFirst,
+        Self::FormsWhoeverIsEmpty,
+        Self::RestartsAtOnce,
+    ];
+
+    /// Makes a plan foolish.
+    pub(super) fn spoil(self, plan: &mut Plan, world: &World, observed: &Observed) {
+        match self {
+            Self::ShrinksFirst => plan.voter_replicas = world.wish.replicas,
+            Self::ForgetsMembers => {}
+            Self::GivesUpTheSilent => give_up_the_silent(plan, world, observed),
+            Self::FormsWhoeverIsEmpty => {
+                let empty = observed.voters.iter().find_map(|(id, voter)| {
+                    let report = voter.report.as_ref()?;
+                    let lost = report.history == History::Lost && report.is_blank();
+                    lost.then_some(Place {
+                        server_id: *id,
+                        pod: voter.pod.clone(),
+                        ip: voter.ip?,
+                        instance_id: report.instance_id.clone(),
+                    })
+                });
+                if let Some(empty) = empty {
+                    let servers = vec![empty];
+                    let restored = false;
+                    plan.step = Some(Step::Form { servers, restored });
+                }
+            }
+            Self::RestartsAtOnce => {
+                let template = world.template();
+                let outdated = observed
+                    .voters
+                    .iter()
+                    .filter(|(_, voter)| !voter.terminating)
+                    .find(|(_, voter)| voter.revision.as_ref() != Some(&template));
+                if let Some((id, voter)) = outdated {
+                    plan.step = Some(Step::Restart {
+                        server_id: *id,
+                        pod: voter.pod.clone(),
+                        uid: voter.uid.clone(),
+                        why: RestartReason::OutdatedFollower,
+                        changes: Vec::new(),
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// Decides a request as if the person had given up everybody who does not answer.
+fn give_up_the_silent(plan: &mut Plan, world: &World, observed: &Observed) {
+    let ensemble = world.ensemble();
+    let decided = ensemble.recovery.as_ref().map(|known| &known.request);
+    let asked = ensemble.recovery_request.clone();
+    let Some(asked) = asked.filter(|asked| Some(asked) != decided) else {
+        return;
+    };
+    let Ok(request) = asked.parse::<Request>() else {
+        return;
+    };
+    let answers = |id: &u8| {
+        let voter = observed.voters.get(id);
+        voter.is_some_and(|voter| voter.report.is_some())
+    };
+    let silent = plan.members.voters.iter().filter(|id| !answers(id));
+    let abandoned = silent.map(|id| ensemble.pod_of(*id)).collect();
+    let bold = Request {
+        abandoned,
+        ..request
+    };
+    let bold = ValidatedEnsemble {
+        recovery_request: Some(bold.to_string()),
+        ..ensemble
+    };
+    let template = world.template();
+    let decided = plan_towards(&bold, &|_| template.clone(), observed, world.timestamp());
+    let accepted = decided
+        .recovery
+        .filter(|recovery| recovery.refused.is_none());
+    if let Some(accepted) = accepted {
+        plan.members = decided.members;
+        plan.recovery = Some(Recovery {
+            request: asked,
+            ..accepted
+        });
+    }
+}

@@ -1,0 +1,75 @@
+//! What synchronizes a learner with the committed history: DIFF with what it lacks, TRUNC, or SNAP
+//! (`LearnerHandler.syncFollower`).
+
+use zk_wire::quorum::Packet;
+use zk_wire::{Sid, Zxid};
+
+use super::history::SyncPlan;
+use crate::db::Entry;
+use crate::io::{LinkId, Output, Outputs};
+use crate::peer::local::Local;
+use crate::status::{PeerEvent, SyncKind, Synchronization};
+
+/// The committed history for one learner.
+#[derive(Debug)]
+pub(super) struct Committed<'a> {
+    pub(super) link: LinkId,
+    /// The last zxid that it has.
+    pub(super) last_zxid: Zxid,
+    pub(super) plan: SyncPlan,
+    /// What memory has no more, oldest first.
+    pub(super) from_disk: &'a [Entry],
+}
+
+impl Committed<'_> {
+    /// Queues it, and tells how much it is.
+    pub(super) fn send(&self, local: &Local, out: &mut Outputs) -> Synchronization {
+        let link = self.link;
+        let mut send = |packet| out.push(Output::ToLink { link, packet });
+        let end = local.history_last();
+        let (mut txns, mut bytes) = (0, 0);
+        match self.plan {
+            SyncPlan::Diff | SyncPlan::Trunc { .. } => {
+                let (first, has) = if let SyncPlan::Trunc { keep } = self.plan {
+                    (Packet::Trunc(keep), keep)
+                } else {
+                    (Packet::Diff(end), self.last_zxid)
+                };
+                send(first);
+                let from_disk = self.from_disk.iter().map(|e| (e.zxid(), e.raw.clone()));
+                let recent = local.history.after(has).map(|e| (e.zxid(), e.raw.clone()));
+                for (zxid, txn) in from_disk.chain(recent) {
+                    txns += 1;
+                    bytes += txn.len() as u64;
+                    send(Packet::Proposal { zxid, txn });
+                    send(Packet::Commit(zxid));
+                }
+            }
+            SyncPlan::Snap => {
+                let state = Box::new(local.history_state());
+                bytes = state.snapshot_len();
+                out.push(Output::SnapshotToLink { link, state });
+            }
+        }
+        let how = match self.plan {
+            SyncPlan::Diff if !self.from_disk.is_empty() => "DIFF from the log",
+            SyncPlan::Diff => "DIFF",
+            SyncPlan::Trunc { .. } => "TRUNC",
+            SyncPlan::Snap => "SNAP",
+        };
+        Synchronization { how, txns, bytes }
+    }
+}
+
+/// The kind of a plan, for who counts syncs under way.
+pub(super) fn kind(plan: SyncPlan) -> SyncKind {
+    match plan {
+        SyncPlan::Diff | SyncPlan::Trunc { .. } => SyncKind::Diff,
+        SyncPlan::Snap => SyncKind::Snap,
+    }
+}
+
+/// Tells how a learner is synchronized.
+pub(super) fn note(sid: Sid, sync: Synchronization, out: &mut Outputs) {
+    out.push(Output::Event(PeerEvent::Synchronized { sid, sync }));
+}
