@@ -47,13 +47,7 @@ pub fn of_crate(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
             read(&text).with_context(|| format!("cannot parse {}", file.display()))?;
         for module in modules {
             let inside = children.join(module);
-            let beside = inside.with_extension("rs");
-            let file = if beside.is_file() {
-                beside
-            } else {
-                inside.join("mod.rs")
-            };
-            left.push((file, inside));
+            left.push((inside.with_extension("rs"), inside));
         }
         found.push((file, texts));
     }
