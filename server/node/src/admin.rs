@@ -31,11 +31,11 @@ use tokio::net::TcpListener;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 
-use crate::client_port::ClientPort;
-use crate::metrics;
+use crate::context::ServerContext;
+use crate::lifecycle::reload::InForce;
 use crate::migration::MigrationPage;
-use crate::monitor::Monitor;
-use crate::reload::InForce;
+use crate::net::client_port::ClientPort;
+use crate::observability::metrics;
 
 pub use access::{May, Who};
 pub use election::{ElectionPage, SynchronizationPage, VoterPage};
@@ -239,28 +239,31 @@ pub struct LearnerPage {
 /// # Errors
 /// Those of the listener.
 pub async fn run(clients: Arc<ClientPort>, listener: TcpListener) -> std::io::Result<()> {
-    let monitor = clients.monitor.clone();
+    let context = clients.context.clone();
     let app = way::router(clients);
-    listener::serve(&monitor, listener, app).await
+    listener::serve(&context, listener, app).await
 }
 
 /// Serves only `/metrics`, where Apache's Prometheus provider has it.
 ///
 /// # Errors
 /// Those of the listener.
-pub async fn run_metrics(monitor: Arc<Monitor>, listener: TcpListener) -> std::io::Result<()> {
-    let app = way::metrics_router(monitor.clone());
-    listener::serve_metrics(&monitor, listener, app).await
+pub async fn run_metrics(
+    context: Arc<ServerContext>,
+    listener: TcpListener,
+) -> std::io::Result<()> {
+    let app = way::metrics_router(context.clone());
+    listener::serve_metrics(&context, listener, app).await
 }
 
-async fn livez(State(monitor): State<Arc<Monitor>>) -> Response {
-    if !monitor.reading.is_over() {
+async fn livez(State(context): State<Arc<ServerContext>>) -> Response {
+    if !context.reading.is_over() {
         return "ok".into_response();
     }
-    let age_ms = monitor
+    let age_ms = context
         .clock
         .elapsed_ms()
-        .saturating_sub(monitor.published().at_ms);
+        .saturating_sub(context.published().at_ms);
     if age_ms < STUCK_MS {
         return "ok".into_response();
     }
@@ -268,21 +271,21 @@ async fn livez(State(monitor): State<Arc<Monitor>>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, why).into_response()
 }
 
-async fn readyz(State(monitor): State<Arc<Monitor>>) -> Response {
-    monitor.refresh().await;
-    match unready(&monitor) {
+async fn readyz(State(context): State<Arc<ServerContext>>) -> Response {
+    context.refresh().await;
+    match unready(&context) {
         None => "ok".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why).into_response(),
     }
 }
 
 /// Why this member should get no clients; `None`: it may have them.
-fn unready(monitor: &Monitor) -> Option<String> {
-    if let Some(why) = monitor.reading.why_not() {
+fn unready(context: &ServerContext) -> Option<String> {
+    if let Some(why) = context.reading.why_not() {
         return Some(why);
     }
-    let published = monitor.published();
-    let now_ms = monitor.clock.elapsed_ms();
+    let published = context.published();
+    let now_ms = context.clock.elapsed_ms();
     if now_ms.saturating_sub(published.at_ms) >= STUCK_MS {
         return Some("the server's main loop does not respond".into());
     }
@@ -295,48 +298,48 @@ fn unready(monitor: &Monitor) -> Option<String> {
         Some(ms) if ms < LEADERLESS_GRACE_MS => None,
         _ => Some(format!(
             "not serving clients: role {}, phase {}",
-            role_name(monitor),
+            role_name(context),
             s.phase.name()
         )),
     }
 }
 
-async fn metrics_page(State(monitor): State<Arc<Monitor>>) -> Response {
-    monitor.refresh().await;
+async fn metrics_page(State(context): State<Arc<ServerContext>>) -> Response {
+    context.refresh().await;
     let kind = [(
         header::CONTENT_TYPE,
         "text/plain; version=0.0.4; charset=utf-8",
     )];
-    (kind, metrics::prometheus_text(&monitor)).into_response()
+    (kind, metrics::prometheus_text(&context)).into_response()
 }
 
-async fn status(State(monitor): State<Arc<Monitor>>) -> Response {
-    monitor.refresh().await;
-    let Some(error) = monitor.reading.why_not() else {
-        return Json(status_page(&monitor)).into_response();
+async fn status(State(context): State<Arc<ServerContext>>) -> Response {
+    context.refresh().await;
+    let Some(error) = context.reading.why_not() else {
+        return Json(status_page(&context)).into_response();
     };
-    let (nodes_read, txns_read) = monitor.reading.so_far();
+    let (nodes_read, txns_read) = context.reading.so_far();
     let page = ReadingPage {
         error,
         version: env!("CARGO_PKG_VERSION"),
-        instance_id: monitor.instance_id.clone(),
-        ensemble_id: monitor.settings.ensemble_id.clone(),
+        instance_id: context.instance_id.clone(),
+        ensemble_id: context.settings.ensemble_id.clone(),
         nodes_read,
         txns_read,
-        uptime_ms: monitor.clock.elapsed_ms(),
+        uptime_ms: context.clock.elapsed_ms(),
     };
     // Not 200: whoever decides by a status must not take this server for an empty one.
     (StatusCode::SERVICE_UNAVAILABLE, Json(page)).into_response()
 }
 
-fn role_name(monitor: &Monitor) -> &'static str {
-    Monitor::mode_name(&monitor.published().status).unwrap_or("looking")
+fn role_name(context: &ServerContext) -> &'static str {
+    ServerContext::mode_name(&context.published().status).unwrap_or("looking")
 }
 
-fn status_page(monitor: &Monitor) -> StatusPage {
-    let published = monitor.published();
+fn status_page(context: &ServerContext) -> StatusPage {
+    let published = context.published();
     let s = &published.status;
-    let (server_id, config) = match monitor.ensemble() {
+    let (server_id, config) = match context.ensemble() {
         None => (0, ConfigPage::of_none()),
         Some((sid, membership)) => {
             let proposed = s.configs.as_ref().and_then(|c| c.proposed.as_ref());
@@ -344,7 +347,7 @@ fn status_page(monitor: &Monitor) -> StatusPage {
         }
     };
     let leads = s.state == ServerState::Leading && !s.standalone;
-    let now = monitor.clock.now().mono;
+    let now = context.clock.now().mono;
     let learner = |l: &zk_core::status::LearnerStatus| LearnerPage {
         server_id: l.sid.0,
         voter: l.voter,
@@ -357,15 +360,15 @@ fn status_page(monitor: &Monitor) -> StatusPage {
     StatusPage {
         version: env!("CARGO_PKG_VERSION").into(),
         server_id,
-        instance_id: monitor.instance_id.clone(),
-        ensemble_id: monitor.settings.ensemble_id.clone(),
-        role: role_name(monitor).into(),
+        instance_id: context.instance_id.clone(),
+        ensemble_id: context.settings.ensemble_id.clone(),
+        role: role_name(context).into(),
         phase: s.phase.name().into(),
         serving: s.serving,
         history: s.history.name().into(),
-        restored: monitor.restored().map(|zxid| zxid.to_string()),
+        restored: context.restored().map(|zxid| zxid.to_string()),
         joining: s.joining,
-        migration: crate::migration::page(monitor, s),
+        migration: crate::migration::page(context, s),
         leader: s.leader.filter(|_| !s.standalone).map(|sid| sid.0),
         epoch: s.epoch.0,
         zxid_logged: s.zxid_logged.to_string(),
@@ -374,17 +377,17 @@ fn status_page(monitor: &Monitor) -> StatusPage {
         digest: format!("{:016x}", s.digest),
         nodes: s.nodes,
         sessions: s.sessions,
-        connections: monitor.connections(),
+        connections: context.connections(),
         watches: s.watches,
         outstanding: s.outstanding,
         config,
-        settings: SettingsPage::new(&monitor.in_force()),
+        settings: SettingsPage::new(&context.in_force()),
         learners: if leads {
             s.learners.iter().map(learner).collect()
         } else {
             Vec::new()
         },
         election: s.election.as_ref().map(|e| ElectionPage::new(e, now)),
-        uptime_ms: monitor.clock.elapsed_ms(),
+        uptime_ms: context.clock.elapsed_ms(),
     }
 }

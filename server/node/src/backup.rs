@@ -19,7 +19,7 @@ pub use agent::RunArguments;
 pub use page::BackupPage;
 pub use restore::RestoreArguments;
 
-use crate::shutdown::exit_code;
+use crate::lifecycle::shutdown::exit_code;
 use crate::terminal::{self, Shape};
 
 /// What to do with a backup.

@@ -20,6 +20,7 @@ pub mod output;
 pub mod script;
 pub mod shell;
 pub mod stat;
+pub mod status;
 pub mod verbs;
 
 use std::io::{self, IsTerminal};

@@ -5,19 +5,22 @@
 //! socket or for the disk. When the disk falls behind, it takes no more from clients, but goes on
 //! hearing peers: a leader with a slow disk still answers its followers.
 
+pub mod query;
+pub mod router;
+
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use tokio::sync::{mpsc, watch};
 use zk_core::{Input, Mono, Outputs, Peer};
 
-use crate::client_port::ClientMessage;
+use crate::context::{Published, ServerContext};
 use crate::disk::{DiskQueue, DiskReport};
-use crate::messages::PeerMessage;
-use crate::monitor::{Monitor, Published};
-use crate::nonce;
-use crate::query::Query;
-use crate::router::Router;
+use crate::driver::query::Query;
+use crate::driver::router::Router;
+use crate::net::client_port::ClientMessage;
+use crate::net::messages::PeerMessage;
+use crate::net::nonce;
 
 /// Messages that may wait for the core, from each of its two queues; who sends more waits.
 pub const QUEUE_LEN: usize = 4096;
@@ -39,7 +42,7 @@ pub struct Driver {
     /// Carries out.
     pub router: Router,
     /// To be published to.
-    pub monitor: Arc<Monitor>,
+    pub context: Arc<ServerContext>,
     /// Reports come from here.
     pub disk: Arc<DiskQueue>,
     /// From clients.
@@ -78,7 +81,7 @@ struct Run {
 
 impl Run {
     fn new(d: Driver) -> Self {
-        let now = d.monitor.clock.now().mono;
+        let now = d.context.clock.now().mono;
         let state = d.peer.status().state;
         Self {
             d,
@@ -92,13 +95,13 @@ impl Run {
     }
 
     async fn run(mut self) {
-        let now = self.d.monitor.clock.now();
+        let now = self.d.context.clock.now();
         self.d.peer.start(now, &mut self.out);
         self.end_turn();
         let mut clients = Vec::with_capacity(TURN_MAX);
         let mut peers = Vec::with_capacity(TURN_MAX);
         loop {
-            let wake_at = self.d.monitor.clock.instant(self.wake_at());
+            let wake_at = self.d.context.clock.instant(self.wake_at());
             let room = self.d.disk.has_room();
             let mut report = None;
             let mut wanted = None;
@@ -116,7 +119,7 @@ impl Run {
                 () = tokio::time::sleep_until(wake_at) => {}
             }
             if let Some(reply) = waiting {
-                self.publish(self.d.monitor.clock.now().mono);
+                self.publish(self.d.context.clock.now().mono);
                 // Whoever asked may have gone.
                 reply.send(()).unwrap_or_default();
             }
@@ -130,7 +133,7 @@ impl Run {
                 self.peer_message(message);
             }
             if !clients.is_empty() {
-                let (router, metrics) = (&self.d.router, &self.d.monitor.metrics);
+                let (router, metrics) = (&self.d.router, &self.d.context.metrics);
                 router.flow.waiting(metrics, clients.len() as u64);
             }
             for message in clients.drain(..) {
@@ -140,7 +143,7 @@ impl Run {
                 .d
                 .peer
                 .deadline()
-                .is_some_and(|at| at <= self.d.monitor.clock.now().mono);
+                .is_some_and(|at| at <= self.d.context.clock.now().mono);
             if due {
                 self.handle(Input::Tick);
             }
@@ -157,12 +160,12 @@ impl Run {
     }
 
     fn handle(&mut self, input: Input) {
-        let clock = self.d.monitor.clock;
+        let clock = self.d.context.clock;
         let began = clock.elapsed();
         self.d.peer.handle(clock.now(), input, &mut self.out);
         let decided = clock.elapsed();
         self.d.router.carry_out(&mut self.out);
-        let metrics = &self.d.monitor.metrics;
+        let metrics = &self.d.context.metrics;
         self.d.router.flow.step(metrics, [began, decided]);
         self.stale = true;
     }
@@ -238,14 +241,14 @@ impl Run {
             }
             ClientMessage::Frame { conn, frame, sent } => {
                 if self.d.router.has_client(conn) {
-                    let metrics = &self.d.monitor.metrics;
+                    let metrics = &self.d.context.metrics;
                     self.d.router.flow.request(metrics, conn, &frame, sent);
                     self.handle(Input::ClientFrame { conn, frame });
                 }
             }
             ClientMessage::Closed { conn } => {
                 if self.d.router.client_closed(conn) {
-                    self.d.monitor.metrics.connection_drop.inc();
+                    self.d.context.metrics.connection_drop.inc();
                     self.handle(Input::ClientClosed { conn });
                 }
             }
@@ -263,9 +266,9 @@ impl Run {
                 self.handle(input);
             }
         }
-        self.d.router.flow.turn(&self.d.monitor.metrics);
+        self.d.router.flow.turn(&self.d.context.metrics);
         self.d.disk.flush();
-        let now = self.d.monitor.clock.now().mono;
+        let now = self.d.context.clock.now().mono;
         if now >= self.published_at.plus(self.pause_ms()) {
             self.publish(now);
         }
@@ -284,7 +287,7 @@ impl Run {
         let status = self.d.peer.status();
         if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
             let quotas = self.d.peer.quota_report();
-            self.d.monitor.metrics.namespaces.put_quotas(quotas);
+            self.d.context.metrics.namespaces.put_quotas(quotas);
             self.quotas_at = now;
         }
         if status.state != self.role.0 {
@@ -295,7 +298,7 @@ impl Run {
         }
         let role_ms = u64::try_from(now.since(self.role.1).as_millis()).unwrap_or(u64::MAX);
         let served_at_ms = self.served_at_ms;
-        self.d.monitor.publish(Published {
+        self.d.context.publish(Published {
             status,
             at_ms: now.as_ms(),
             role_ms,

@@ -7,10 +7,13 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use quorate_server::backup::{self, Backup, RestoreArguments};
+use quorate_server::cli::status;
 use quorate_server::config::PodIdentity;
 use quorate_server::inspect::Inspect;
-use quorate_server::shutdown::exit_code;
-use quorate_server::{cli, dev, inspect, serve, status, version};
+use quorate_server::lifecycle::shutdown::exit_code;
+use quorate_server::lifecycle::{dev, serve};
+use quorate_server::observability::version;
+use quorate_server::{cli, inspect};
 use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 
 /// A coordination server that is compatible with Apache ZooKeeper.

@@ -15,9 +15,9 @@ use tracing::info;
 use zk_core::{Peer, Status};
 use zk_wire::client::{MultiOp, Request};
 
-use crate::client_port::{CallError, ClientPort, Superuser};
 use crate::config::Migration;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::{CallError, ClientPort, Superuser};
 
 /// Bound of a barrier: a request that takes longer may come from an operator that has been replaced.
 const BARRIER_MAX: Duration = Duration::from_secs(4);
@@ -96,16 +96,16 @@ impl Default for Requests {
 }
 
 /// The migration, unless it is over.
-fn under_way<'a>(monitor: &'a Monitor, status: &Status) -> Option<&'a Migration> {
+fn under_way<'a>(context: &'a ServerContext, status: &Status) -> Option<&'a Migration> {
     let members = &status.configs.as_ref()?.committed;
-    let migration = monitor.settings.migration.as_ref();
+    let migration = context.settings.migration.as_ref();
     migration.filter(|migration| !migration.is_over(members))
 }
 
 /// How far it is.
-pub(crate) fn page(monitor: &Monitor, status: &Status) -> Option<MigrationPage> {
-    let migration = under_way(monitor, status)?;
-    let requests = &monitor.migration;
+pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<MigrationPage> {
+    let migration = under_way(context, status)?;
+    let requests = &context.migration;
     let released = requests.released.load(Ordering::SeqCst);
     let restarts = requests.restarts.load(Ordering::SeqCst);
     let restarting = restarts.then(|| "it is about to restart".to_owned());
@@ -140,11 +140,11 @@ pub(crate) async fn carry_out(
     action: Action,
     generation: i64,
 ) -> Result<bool, Refused> {
-    let monitor = &port.monitor;
-    let requests = &monitor.migration;
+    let context = &port.context;
+    let requests = &context.migration;
     let mut highest = requests.generation.lock().await;
-    let status = &monitor.published().status;
-    let migration = under_way(monitor, status).ok_or(Refused::NoMigration)?;
+    let status = &context.published().status;
+    let migration = under_way(context, status).ok_or(Refused::NoMigration)?;
     if generation < *highest {
         return Err(Refused::Outdated(*highest));
     }
@@ -186,7 +186,7 @@ pub(crate) async fn carry_out(
 
 /// Has a write committed that changes nothing, and waits until it is on this server's disk.
 async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
-    let queries = &port.monitor.queries;
+    let queries = &port.context.queries;
     let stops = || CallError::Closed("the server is shutting down".to_owned());
     let pass = async {
         let mut session = Superuser::connect(port).await?;

@@ -19,8 +19,8 @@ use zk_core::Database;
 use zk_wire::client::{ErrorCode, Request};
 
 pub(crate) use self::summary::Summary;
-use crate::client_port::{CallError, ClientPort, Superuser};
-use crate::memory;
+use crate::lifecycle::memory;
+use crate::net::client_port::{CallError, ClientPort, Superuser};
 
 /// A restore plans again when the leader changes, or a client writes into the subtree.
 const ATTEMPTS_MAX: u32 = 10;
@@ -106,10 +106,10 @@ impl Restore {
             |error: CallError| RestoreError::Refused(format!("this server has no leader: {error}"));
         let (client, present) = self.connect().await.map_err(refused)?;
         client.close().await;
-        let (earlier, path, monitor) =
-            (earlier.clone(), path.to_owned(), self.port.monitor.clone());
+        let (earlier, path, context) =
+            (earlier.clone(), path.to_owned(), self.port.context.clone());
         let summary =
-            spawn_blocking(move || Summary::of(&present, &earlier, &path, &monitor.settings));
+            spawn_blocking(move || Summary::of(&present, &earlier, &path, &context.settings));
         summary.await?.map_err(RestoreError::Refused)
     }
 
@@ -122,7 +122,7 @@ impl Restore {
         let work = async move {
             let began = Instant::now();
             let outcome = self.write_all(&earlier, &path).await;
-            let metrics = &self.port.monitor.metrics;
+            let metrics = &self.port.context.metrics;
             match &outcome {
                 Ok(summary) => {
                     metrics.restore_time.observe_ms(began.elapsed());
@@ -167,7 +167,7 @@ impl Restore {
             .await?;
         let present = self
             .port
-            .monitor
+            .context
             .queries
             .ask(|peer| peer.database().clone());
         let stops = || CallError::Closed("the server is shutting down".into());
@@ -186,7 +186,7 @@ impl Restore {
         };
         let (sender, mut batches) = mpsc::channel(2);
         let (earlier, path) = (earlier.clone(), path.to_owned());
-        let len_max = self.port.monitor.settings.limits.jute_maxbuffer;
+        let len_max = self.port.context.settings.limits.jute_maxbuffer;
         let planning =
             spawn_blocking(move || batches::send(&present, &earlier, &path, len_max, &sender));
         let mut outcome = Ok(());

@@ -12,7 +12,7 @@ use zk_wire::Id;
 
 use super::failure::Refusal;
 use crate::config::PageLogin;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// When a kind of caller may use a way in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +119,7 @@ pub(super) struct Identities(pub(super) Vec<Id>);
 
 /// Lets a request in or not: 401 where a login is missing or none, 403 where another one is needed.
 pub(super) async fn admit(
-    monitor: &Monitor,
+    context: &ServerContext,
     who: Who,
     from: SocketAddr,
     headers: &HeaderMap,
@@ -128,12 +128,12 @@ pub(super) async fn admit(
     const NAMED: &str = "Not authorized: log in as the superuser, or as a user whom the ACL of / grants all \
                          permissions";
     let here = is_here(from, headers);
-    let admin = monitor.settings.admin.as_ref();
+    let admin = context.settings.admin.as_ref();
     let login = admin.map_or(PageLogin::Required, |admin| admin.page_login);
     if who.nobody.holds(here, login) {
         return Ok(Identities(Vec::new()));
     }
-    let identities = identities(monitor, headers)?;
+    let identities = identities(context, headers)?;
     let is_super = |id: &Id| id.scheme.as_deref() == Some("super");
     if who.somebody.holds(here, login) || identities.iter().any(is_super) {
         return Ok(Identities(identities));
@@ -143,7 +143,7 @@ pub(super) async fn admit(
     }
     let asked = identities.clone();
     let question = move |peer: &zk_core::Peer| peer.is_named_for_all_at_root(&asked);
-    match monitor.queries.ask(question).await {
+    match context.queries.ask(question).await {
         Some(true) => Ok(Identities(identities)),
         Some(false) => Err(Refusal::new(StatusCode::FORBIDDEN, NAMED)),
         None => {
@@ -161,7 +161,7 @@ fn is_here(from: SocketAddr, headers: &HeaderMap) -> bool {
 }
 
 /// Whom the header names: at least one.
-fn identities(monitor: &Monitor, headers: &HeaderMap) -> Result<Vec<Id>, Refusal> {
+fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, Refusal> {
     let refused = |why| Refusal::new(StatusCode::UNAUTHORIZED, why);
     let Some(value) = headers.get(header::AUTHORIZATION) else {
         return Err(refused("Auth info is missing for the command"));
@@ -169,14 +169,14 @@ fn identities(monitor: &Monitor, headers: &HeaderMap) -> Result<Vec<Id>, Refusal
     let denied = || refused("Not authenticated");
     let text = value.to_str().map_err(|_| denied())?;
     let (scheme, credential) = text.split_once(' ').unwrap_or((text, ""));
-    let auth = &monitor.settings.auth;
+    let auth = &context.settings.auth;
     // The scheme ip says nothing beside the address, which everybody has.
     if scheme != "digest" || !auth.schemes.contains(scheme) {
         return Err(denied());
     }
     let id = auth.digest_algorithm.identity(credential.trim().as_bytes());
     let mut out = Vec::new();
-    if monitor.in_force().settings.credentials.is_super(&id) {
+    if context.in_force().settings.credentials.is_super(&id) {
         out.push(Id::new("super", ""));
     }
     out.push(Id::new("digest", &id));

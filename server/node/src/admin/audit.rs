@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use axum::http::{HeaderMap, StatusCode, header};
 
-use crate::audit::{AUTHENTICATE, Asked, Audit, Outcome};
+use crate::observability::audit::{AUTHENTICATE, Asked, Audit, Outcome};
 
 /// What a header says of who asks; never the password.
 #[derive(Debug, Default, PartialEq, Eq)]

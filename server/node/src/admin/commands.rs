@@ -22,8 +22,8 @@ use axum::routing::{MethodRouter, get, post};
 use self::snapshot::{Limiter, Snapshots};
 use super::json::Json;
 use super::routes;
-use crate::client_port::NOT_SERVING;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::NOT_SERVING;
 use crate::restore::Restorer;
 
 /// Commands that do not need a server that serves.
@@ -39,7 +39,7 @@ const ALWAYS: [&str; 6] = [
 /// What the commands share.
 #[derive(Debug, Clone)]
 pub(super) struct Shared {
-    monitor: Arc<Monitor>,
+    context: Arc<ServerContext>,
     snapshots: Arc<Snapshots>,
     restorer: Restorer,
     restores: Arc<Limiter>,
@@ -49,7 +49,7 @@ impl Shared {
     /// Nothing was asked so far.
     pub(super) fn new(restorer: Restorer) -> Self {
         Self {
-            monitor: restorer.port.monitor.clone(),
+            context: restorer.port.context.clone(),
             snapshots: Arc::default(),
             restorer,
             restores: Arc::default(),
@@ -75,7 +75,7 @@ pub(super) fn answer_to(shared: &Shared, name: &'static str, asked: &'static str
 }
 
 async fn index(State(shared): State<Shared>) -> Html<String> {
-    let admin = shared.monitor.settings.admin.as_ref();
+    let admin = shared.context.settings.admin.as_ref();
     Html(listed(admin.map_or("", |admin| &admin.command_url)))
 }
 
@@ -112,17 +112,17 @@ async fn command(
     asked: &str,
     arguments: &HashMap<String, String>,
 ) -> Response {
-    let monitor = &shared.monitor;
-    monitor.refresh().await;
-    let published = monitor.published();
+    let context = &shared.context;
+    context.refresh().await;
+    let published = context.published();
     let serving = published.status.serving || published.status.read_only;
     if !ALWAYS.contains(&name) && !serving {
         return refused(StatusCode::OK, asked, NOT_SERVING);
     }
     if name == "snapshot" {
-        return snapshot::take(monitor, &shared.snapshots, arguments).await;
+        return snapshot::take(context, &shared.snapshots, arguments).await;
     }
-    match members(monitor, name, arguments).await {
+    match members(context, name, arguments).await {
         Some(members) => answer(StatusCode::OK, members, name, None),
         None => refused(StatusCode::OK, name, NOT_SERVING),
     }
@@ -130,48 +130,48 @@ async fn command(
 
 /// What a command says; `None` when the core does not answer any more.
 async fn members(
-    monitor: &Monitor,
+    context: &ServerContext,
     name: &str,
     arguments: &HashMap<String, String>,
 ) -> Option<Members> {
     Some(match name {
-        "configuration" => server::configuration(monitor),
+        "configuration" => server::configuration(context),
         "connection_stat_reset" => {
-            monitor.reset_connections();
+            context.reset_connections();
             Members::new()
         }
-        "connections" => connections::all(monitor),
-        "dirs" => server::dirs(monitor).await,
-        "dump" => lists::dump(monitor).await?,
+        "connections" => connections::all(context),
+        "dirs" => server::dirs(context).await,
+        "dump" => lists::dump(context).await?,
         "environment" => server::environment(),
-        "get_trace_mask" => server::trace_mask(monitor),
-        "hash" => lists::digests(monitor).await?,
-        "initial_configuration" => server::initial_configuration(monitor),
+        "get_trace_mask" => server::trace_mask(context),
+        "hash" => lists::digests(context).await?,
+        "initial_configuration" => server::initial_configuration(context),
         "is_read_only" => {
-            let read_only = monitor.published().status.read_only;
+            let read_only = context.published().status.read_only;
             vec![("read_only".into(), Json::Bool(read_only))]
         }
-        "last_snapshot" => server::last_snapshot(monitor),
-        "leader" => members::leader(monitor),
-        "monitor" => server::metrics(monitor),
-        "observers" => members::observers(monitor),
-        "server_stats" => server::stats(monitor).await,
-        "set_trace_mask" => server::set_trace_mask(monitor, arguments),
+        "last_snapshot" => server::last_snapshot(context),
+        "leader" => members::leader(context),
+        "monitor" => server::metrics(context),
+        "observers" => members::observers(context),
+        "server_stats" => server::stats(context).await,
+        "set_trace_mask" => server::set_trace_mask(context, arguments),
         "stat_reset" => {
-            monitor.reset_server();
+            context.reset_server();
             Members::new()
         }
         "stats" => {
-            let mut members = server::stats(monitor).await;
-            members.extend(connections::brief(monitor));
+            let mut members = server::stats(context).await;
+            members.extend(connections::brief(context));
             members
         }
-        "system_properties" => server::system_properties(monitor),
-        "voting_view" => members::voting_view(monitor),
-        "watch_summary" => lists::watch_summary(monitor).await?,
-        "watches" => lists::watches(monitor).await?,
-        "watches_by_path" => lists::watches_by_path(monitor).await?,
-        "zabstate" => members::zab_state(monitor),
+        "system_properties" => server::system_properties(context),
+        "voting_view" => members::voting_view(context),
+        "watch_summary" => lists::watch_summary(context).await?,
+        "watches" => lists::watches(context).await?,
+        "watches_by_path" => lists::watches_by_path(context).await?,
+        "zabstate" => members::zab_state(context),
         // `ruok` and `observer_connection_stat_reset` say nothing more.
         _ => Members::new(),
     })

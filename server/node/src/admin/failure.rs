@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// Why something was not done.
 #[derive(Debug, Serialize)]
@@ -22,9 +22,9 @@ pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response 
 }
 
 /// The answer to a request that is meant for another instance of this server; `None` if it is not.
-pub(super) fn restarted(monitor: &Monitor, instance_id: Option<&str>) -> Option<Response> {
+pub(super) fn restarted(context: &ServerContext, instance_id: Option<&str>) -> Option<Response> {
     let why = "this server has restarted since its status was read; read the status again";
-    let is_other = instance_id.is_some_and(|instance_id| instance_id != monitor.instance_id);
+    let is_other = instance_id.is_some_and(|instance_id| instance_id != context.instance_id);
     is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 

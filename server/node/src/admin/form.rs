@@ -14,7 +14,7 @@ use zk_core::{Input, Peer};
 use zk_storage::restored;
 
 use super::failure::{failure, restarted};
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// How long the word may take to the disk.
 const DURABLE_MAX: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ struct Done {
 
 /// Handles the request.
 pub(super) async fn post(
-    State(monitor): State<Arc<Monitor>>,
+    State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,
 ) -> Response {
     let (instance_id, wants_restored) = (asked.instance_id, asked.restored);
@@ -48,15 +48,15 @@ pub(super) async fn post(
         return failure(StatusCode::BAD_REQUEST, why);
     };
     // Whoever means another ensemble knows nothing about this server's directory.
-    if let Some(why) = other_ensemble(monitor.settings.ensemble_id.as_deref(), &asked) {
+    if let Some(why) = other_ensemble(context.settings.ensemble_id.as_deref(), &asked) {
         return failure(StatusCode::CONFLICT, why);
     }
     // The directory that was seen empty may be gone with the process that had it.
-    if let Some(refusal) = restarted(&monitor, instance_id.as_deref()) {
+    if let Some(refusal) = restarted(&context, instance_id.as_deref()) {
         return refusal;
     }
-    match (wants_restored, monitor.restored()) {
-        (true, Some(_)) => return take_restored(&monitor).await,
+    match (wants_restored, context.restored()) {
+        (true, Some(_)) => return take_restored(&context).await,
         (true, None) => {
             let why =
                 "there is no restored state in the directory restored of this server's dataDir";
@@ -71,9 +71,9 @@ pub(super) async fn post(
         }
         (false, None) => {}
     }
-    let mut outcomes = monitor.formed.subscribe();
+    let mut outcomes = context.formed.subscribe();
     outcomes.mark_unchanged();
-    if !monitor.queries.tell(Input::Form).await {
+    if !context.queries.tell(Input::Form).await {
         return failure(
             StatusCode::SERVICE_UNAVAILABLE,
             "the server is shutting down",
@@ -101,25 +101,25 @@ pub(super) async fn post(
 }
 
 /// Makes the restored state the data of this server, durably; the process starts again with it.
-async fn take_restored(monitor: &Arc<Monitor>) -> Response {
+async fn take_restored(context: &Arc<ServerContext>) -> Response {
     let stops = || {
         let why = "the server is shutting down";
         failure(StatusCode::SERVICE_UNAVAILABLE, why)
     };
-    let Some(why_not) = monitor.queries.ask(Peer::why_not_restored).await else {
+    let Some(why_not) = context.queries.ask(Peer::why_not_restored).await else {
         return stops();
     };
     if let Some(why) = why_not {
         return failure(StatusCode::CONFLICT, why);
     }
-    let dir = monitor.settings.data_dir.clone();
+    let dir = context.settings.data_dir.clone();
     match tokio::task::spawn_blocking(move || restored::take(&dir)).await {
         Err(_) => return stops(),
         Ok(Err(e)) => return failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
         Ok(Ok(())) => {}
     }
-    monitor.set_restored(None);
-    monitor.restart_soon();
+    context.set_restored(None);
+    context.restart_soon();
     (StatusCode::OK, Json(Done { formed: true })).into_response()
 }
 

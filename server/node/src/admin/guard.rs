@@ -14,7 +14,7 @@ use super::audit;
 use super::failure::Refusal;
 use super::sites::{self, Names};
 use super::way::Way;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// What browsers may do with an answer: nothing but what the page needs, which is all served here.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -23,16 +23,16 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// Stands before one way in.
 #[derive(Debug, Clone)]
 pub(super) struct Guard {
-    monitor: Arc<Monitor>,
+    context: Arc<ServerContext>,
     names: Arc<Names>,
     way: Way,
 }
 
 impl Guard {
     /// Before `way`.
-    pub(super) fn new(monitor: Arc<Monitor>, names: Arc<Names>, way: Way) -> Self {
+    pub(super) fn new(context: Arc<ServerContext>, names: Arc<Names>, way: Way) -> Self {
         Self {
-            monitor,
+            context,
             names,
             way,
         }
@@ -40,15 +40,15 @@ impl Guard {
 
     async fn admit(&self, from: SocketAddr, request: &Parts) -> Result<Identities, Refusal> {
         let Self {
-            monitor,
+            context,
             names,
             way,
         } = self;
-        sites::check(monitor, names, way.called, request)?;
-        if let Some(why) = monitor.reading.why_not().filter(|_| !way.early) {
+        sites::check(context, names, way.called, request)?;
+        if let Some(why) = context.reading.why_not().filter(|_| !way.early) {
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
         }
-        access::admit(monitor, way.who, from, &request.headers).await
+        access::admit(context, way.who, from, &request.headers).await
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn pass(
         }
         Err(refusal) => guard.way.refused(refusal),
     };
-    let audit = &guard.monitor.telemetry.audit;
+    let audit = &guard.context.telemetry.audit;
     audit::tell(audit, from, login, guard.way.reported, response.status());
     response
 }

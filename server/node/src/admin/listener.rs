@@ -1,7 +1,7 @@
 //! Connections of the admin port and of the port for metrics: HTTP/1.1, and HTTPS with the keys for other
 //! servers.
 //!
-//! Whoever reaches the port may connect. So places are few and shared evenly (`crate::door`), requests have to
+//! Whoever reaches the port may connect. So places are few and shared evenly (`crate::net::door`), requests have to
 //! come in time, and answers have to be taken. How long an answer takes to be made, and how long a stream
 //! lasts, is up to the handlers.
 
@@ -25,10 +25,10 @@ use tokio::time::timeout;
 use tower::Service;
 use tracing::debug;
 
-use crate::door::{Door, Place};
-use crate::metrics::{Counter, Limit};
-use crate::monitor::Monitor;
-use crate::tls::{Contexts, TlsAcceptor};
+use crate::context::ServerContext;
+use crate::net::door::{Door, Place};
+use crate::net::tls::{Contexts, TlsAcceptor};
+use crate::observability::metrics::{Counter, Limit};
 use timely::Timely;
 use watched::Watched;
 
@@ -61,13 +61,13 @@ struct Port {
 /// # Errors
 /// None; what goes wrong with the listener is logged and tried again.
 pub(super) async fn serve(
-    monitor: &Arc<Monitor>,
+    context: &Arc<ServerContext>,
     listener: TcpListener,
     app: Router,
 ) -> std::io::Result<()> {
-    let admin = monitor.settings.admin.as_ref();
-    let mut port = Port::new("admin port", monitor, app);
-    port.https = monitor.admin_tls.get().cloned();
+    let admin = context.settings.admin.as_ref();
+    let mut port = Port::new("admin port", context, app);
+    port.https = context.admin_tls.get().cloned();
     if admin.is_some_and(|admin| admin.https.forced) {
         port.plain = Router::new().fallback(async || (StatusCode::BAD_REQUEST, HTTPS_ONLY));
     }
@@ -79,11 +79,11 @@ pub(super) async fn serve(
 /// # Errors
 /// As [`serve`].
 pub(super) async fn serve_metrics(
-    monitor: &Arc<Monitor>,
+    context: &Arc<ServerContext>,
     listener: TcpListener,
     app: Router,
 ) -> std::io::Result<()> {
-    accept_all(Port::new("metrics port", monitor, app), listener).await
+    accept_all(Port::new("metrics port", context, app), listener).await
 }
 
 async fn accept_all(port: Port, listener: TcpListener) -> std::io::Result<()> {
@@ -107,21 +107,21 @@ async fn accept_all(port: Port, listener: TcpListener) -> std::io::Result<()> {
 
 impl Port {
     /// A port that speaks plain HTTP.
-    fn new(name: &'static str, monitor: &Monitor, app: Router) -> Self {
-        let admin = monitor.settings.admin.as_ref();
+    fn new(name: &'static str, context: &ServerContext, app: Router) -> Self {
+        let admin = context.settings.admin.as_ref();
         // Once for all requests.
         let app: Router = app.with_state(());
         Self {
             door: Door::new(
                 name,
                 Limit::AdminConnections,
-                monitor.metrics.limits.clone(),
+                context.metrics.limits.clone(),
             ),
             patience: admin.map_or(PATIENCE, |admin| admin.idle_timeout),
             https: None,
             plain: app.clone(),
             app,
-            insecure: monitor.metrics.insecure_admin.clone(),
+            insecure: context.metrics.insecure_admin.clone(),
         }
     }
 

@@ -12,7 +12,7 @@ use quorate_telemetry::{BadLevels, Levels};
 use serde::{Deserialize, Serialize};
 
 use super::failure::failure;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// How long levels stay that are asked for without a time, s.
 const SECONDS: u64 = 600;
@@ -39,12 +39,12 @@ struct Page {
 }
 
 /// Tells.
-pub(super) async fn get(State(monitor): State<Arc<Monitor>>) -> Response {
-    page(&monitor)
+pub(super) async fn get(State(context): State<Arc<ServerContext>>) -> Response {
+    page(&context)
 }
 
-fn page(monitor: &Monitor) -> Response {
-    let in_force = monitor.telemetry.log.in_force();
+fn page(context: &ServerContext) -> Response {
+    let in_force = context.telemetry.log.in_force();
     let page = Page {
         level: in_force.levels,
         source: in_force.source.name(),
@@ -55,7 +55,7 @@ fn page(monitor: &Monitor) -> Response {
 
 /// Changes; without a level, what was asked for before ends.
 pub(super) async fn post(
-    State(monitor): State<Arc<Monitor>>,
+    State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,
 ) -> Response {
     let seconds = asked.seconds.unwrap_or(SECONDS);
@@ -64,8 +64,8 @@ pub(super) async fn post(
         return failure(StatusCode::BAD_REQUEST, why);
     }
     let Some(text) = asked.level else {
-        monitor.telemetry.log.end_all();
-        return page(&monitor);
+        context.telemetry.log.end_all();
+        return page(&context);
     };
     let levels: Levels = match text.parse() {
         Ok(levels) => levels,
@@ -75,11 +75,11 @@ pub(super) async fn post(
         }
     };
     let time = Duration::from_secs(seconds);
-    let number = monitor.telemetry.log.ask(levels, time);
-    let log = monitor.telemetry.log.clone();
+    let number = context.telemetry.log.ask(levels, time);
+    let log = context.telemetry.log.clone();
     tokio::spawn(async move {
         tokio::time::sleep(time).await;
         log.end(number);
     });
-    page(&monitor)
+    page(&context)
 }

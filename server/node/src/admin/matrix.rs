@@ -22,16 +22,16 @@ use super::routes::WAYS;
 use super::sites::Called;
 use super::way::{self, Way};
 use crate::cli::client::{Client, Connect, CreateMode, Options};
-use crate::client_port::{self, ClientPort, Speaks};
 use crate::clock::Clock;
 use crate::config::{Flags, PageLogin, Settings};
+use crate::context::ServerContext;
 use crate::disk::{self, DiskQueue};
+use crate::driver::query::Queries;
 use crate::driver::{self, Driver, QUEUE_LEN};
-use crate::messages::PeerMessage;
-use crate::monitor::Monitor;
-use crate::peer_config::peer_config;
-use crate::query::Queries;
-use crate::telemetry::Telemetry;
+use crate::lifecycle::peer_config::peer_config;
+use crate::net::client_port::{self, ClientPort, Speaks};
+use crate::net::messages::PeerMessage;
+use crate::observability::telemetry::Telemetry;
 
 /// Bound of every wait; reached only by a failure.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -75,27 +75,27 @@ impl Server {
         let runtime = Handle::current();
         let telemetry = Telemetry::start(&settings, None, Log::unread(), clock, &runtime).unwrap();
         let (queries, asked) = Queries::channel();
-        let monitor = Arc::new(Monitor::new(clock, settings, queries, telemetry));
-        let settings = &monitor.settings;
-        let opened = disk::read(storage, settings, clock, &monitor.reading).unwrap();
+        let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
+        let settings = &context.settings;
+        let opened = disk::read(storage, settings, clock, &context.reading).unwrap();
         let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
-        monitor.begin(peer.status());
+        context.begin(peer.status());
         let (to_core, clients) = mpsc::channel(QUEUE_LEN);
         let (peers_to_core, peers) = mpsc::channel(QUEUE_LEN);
         let (stop, stopped) = watch::channel(false);
         let queue = Arc::new(DiskQueue::default());
-        let storage = disk::spawn(opened.storage, queue.clone(), monitor.clone()).unwrap();
+        let storage = disk::spawn(opened.storage, queue.clone(), context.clone()).unwrap();
         let core = driver::spawn(Driver {
             peer,
-            router: crate::router::Router::new(monitor.clone(), queue.clone(), None),
-            monitor: monitor.clone(),
+            router: crate::driver::router::Router::new(context.clone(), queue.clone(), None),
+            context: context.clone(),
             disk: queue.clone(),
             clients,
             peers,
             queries: asked,
             stop: stopped,
         });
-        let port = Arc::new(ClientPort::new(monitor, to_core));
+        let port = Arc::new(ClientPort::new(context, to_core));
         tokio::spawn(client_port::run(port.clone(), listener, Speaks::Plain));
         let server = Self {
             app: way::router(port),

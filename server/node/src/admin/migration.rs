@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
 use super::failure::{failure, restarted};
-use crate::client_port::ClientPort;
 use crate::migration::{self, Action, Refused};
+use crate::net::client_port::ClientPort;
 
 /// What is asked.
 #[derive(Debug, Deserialize)]
@@ -33,7 +33,7 @@ pub(super) async fn post(
     State(port): State<Arc<ClientPort>>,
     Query(asked): Query<Asked>,
 ) -> Response {
-    if let Some(refusal) = restarted(&port.monitor, asked.instance_id.as_deref()) {
+    if let Some(refusal) = restarted(&port.context, asked.instance_id.as_deref()) {
         return refusal;
     }
     // A task of its own: a client that leaves must not end it between the write to disk and the restart.
@@ -41,7 +41,7 @@ pub(super) async fn post(
         let generation = i64::from(asked.generation);
         let restarts = migration::carry_out(&port, asked.action, generation).await?;
         if restarts {
-            port.monitor.restart_soon();
+            port.context.restart_soon();
         }
         Ok(Done { restarts })
     });

@@ -18,9 +18,9 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 
 use self::overview::Overviews;
-use crate::client_port::ClientPort;
 use crate::config::PageLogin;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::ClientPort;
 
 pub(super) use overview::get as overview;
 pub(super) use stream::get as stream;
@@ -62,7 +62,7 @@ pub(super) struct Shared {
 impl Shared {
     /// Nothing was asked so far.
     pub(super) fn new(clients: Arc<ClientPort>) -> Self {
-        let admin = clients.monitor.settings.admin.as_ref();
+        let admin = clients.context.settings.admin.as_ref();
         Self {
             login: admin.map_or(PageLogin::Required, |admin| admin.page_login),
             clients,
@@ -72,8 +72,8 @@ impl Shared {
         }
     }
 
-    fn monitor(&self) -> &Arc<Monitor> {
-        &self.clients.monitor
+    fn context(&self) -> &Arc<ServerContext> {
+        &self.clients.context
     }
 }
 

@@ -18,7 +18,7 @@ use zk_wire::client::request::ReconfigRequest;
 use zk_wire::membership::{Membership, ServerSpec};
 
 use super::failure::failure;
-use crate::client_port::{ClientPort, InProcessError, change_members};
+use crate::net::client_port::{ClientPort, InProcessError, change_members};
 
 /// Longest body, bytes.
 pub(super) const BODY_LEN_MAX: usize = 64 * 1024;
@@ -60,15 +60,15 @@ pub(super) async fn post(
         Ok(change) => change,
         Err(why) => return failure(StatusCode::BAD_REQUEST, why),
     };
-    port.monitor.refresh().await;
-    if !port.monitor.published().status.serving {
+    port.context.refresh().await;
+    if !port.context.published().status.serving {
         let why = "this server has no leader; the members were not changed";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }
     match change_members(&port, change).await {
         Ok(config) => done(&config),
         Err(InProcessError::Code(code)) => {
-            let version = port.monitor.ensemble().map_or(0, |(_, m)| m.version);
+            let version = port.context.ensemble().map_or(0, |(_, m)| m.version);
             failure(StatusCode::CONFLICT, explained(code, version))
         }
         Err(e @ InProcessError::NotAsked(_)) => {

@@ -28,7 +28,7 @@ pub(super) fn status_of(error: &RestoreError) -> StatusCode {
 
 async fn run(restorer: &Restorer) -> Result<Summary, RestoreError> {
     let restore = restorer.begin()?;
-    let data_dir = restorer.port.monitor.settings.data_dir.clone();
+    let data_dir = restorer.port.context.settings.data_dir.clone();
     let taken = spawn_blocking(move || staged::take(&data_dir)).await?;
     let (request, file, len) = taken.map_err(|e| {
         RestoreError::Refused(format!(

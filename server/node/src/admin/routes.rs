@@ -15,7 +15,7 @@ const UNKNOWN: &str = "/{command}";
 
 /// The one that has a port of its own, too.
 pub(super) const METRICS: Way = Way::get("/metrics", Who::ANYONE, "metrics for Prometheus", |s| {
-    get(super::metrics_page).with_state(s.monitor())
+    get(super::metrics_page).with_state(s.context())
 })
 .called(Called::AnyName)
 .early();
@@ -26,7 +26,7 @@ pub static WAYS: &[Way] = &[
         "/livez",
         Who::ANYONE,
         "liveness: whether the server responds",
-        |s| get(super::livez).with_state(s.monitor()),
+        |s| get(super::livez).with_state(s.context()),
     )
     .called(Called::AnyName)
     .early(),
@@ -34,38 +34,38 @@ pub static WAYS: &[Way] = &[
         "/readyz",
         Who::ANYONE,
         "readiness: whether the server takes clients",
-        |s| get(super::readyz).with_state(s.monitor()),
+        |s| get(super::readyz).with_state(s.context()),
     )
     .called(Called::AnyName)
     .early(),
     METRICS,
     Way::get("/v1/status", Who::ANYONE, "role, zxids, members", |s| {
-        get(super::status).with_state(s.monitor())
+        get(super::status).with_state(s.context())
     })
     .early(),
     Way::get("/v1/log/level", Who::ANYONE, "shows the log levels", |s| {
-        get(log_level::get).with_state(s.monitor())
+        get(log_level::get).with_state(s.context())
     }),
     Way::post(
         "/v1/log/level",
         Who::HERE_OR_SUPER,
         "setLogLevel",
         "changes the log levels for a limited time",
-        |s| post(log_level::post).with_state(s.monitor()),
+        |s| post(log_level::post).with_state(s.context()),
     ),
     Way::post(
         "/v1/leader/transfer",
         Who::HERE_OR_NAMED,
         "transferLead",
         "transfers the leadership",
-        |s| post(transfer::post).with_state(s.monitor()),
+        |s| post(transfer::post).with_state(s.context()),
     ),
     Way::post(
         "/v1/form",
         Who::HERE_OR_SUPER,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
-        |s| post(form::post).with_state(s.monitor()),
+        |s| post(form::post).with_state(s.context()),
     ),
     Way::post(
         "/v1/migration",

@@ -14,7 +14,7 @@ use zk_wire::membership::ServerSpec;
 
 use super::failure::Refusal;
 use crate::config::Settings;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// Ends of names that nobody can have on the internet.
 const LOCAL_ENDS: [&str; 7] = [
@@ -80,7 +80,7 @@ impl Names {
 
 /// Refuses what a page of another site asks for.
 pub(super) fn check(
-    monitor: &Monitor,
+    context: &ServerContext,
     names: &Names,
     called: Called,
     request: &Parts,
@@ -96,7 +96,7 @@ pub(super) fn check(
     }
     if called != Called::AnyName {
         check_host(headers, |name| {
-            names.have(name) || is_of_members(monitor, name)
+            names.have(name) || is_of_members(context, name)
         })?;
     }
     if request.method == Method::POST {
@@ -158,9 +158,9 @@ fn host_name(host: &str) -> Option<String> {
 }
 
 /// Whether the config has this name, or one in the same cluster.
-fn is_of_members(monitor: &Monitor, name: &str) -> bool {
-    let settings = &monitor.settings;
-    let in_force = monitor.ensemble().map(|(_, members)| members);
+fn is_of_members(context: &ServerContext, name: &str) -> bool {
+    let settings = &context.settings;
+    let in_force = context.ensemble().map(|(_, members)| members);
     let lists = in_force.iter().chain([&settings.members_found]);
     let lines = lists.flat_map(|members| members.servers.values());
     lines.chain(&settings.joining).any(|line| means(line, name))

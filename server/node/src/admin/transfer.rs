@@ -11,8 +11,8 @@ use axum::response::{IntoResponse, Json, Response};
 use serde::{Deserialize, Serialize};
 use zk_wire::Sid;
 
-use crate::monitor::Monitor;
-use crate::transfer;
+use crate::context::ServerContext;
+use crate::lifecycle::transfer;
 
 /// Deadline when none is asked for, ms.
 const DEADLINE_MS: u64 = 2_000;
@@ -40,7 +40,7 @@ struct Outcome {
 
 /// Handles the request.
 pub(super) async fn post(
-    State(monitor): State<Arc<Monitor>>,
+    State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,
 ) -> Response {
     let deadline_ms = asked
@@ -48,7 +48,7 @@ pub(super) async fn post(
         .unwrap_or(DEADLINE_MS)
         .min(DEADLINE_MAX_MS);
     let patience = Duration::from_millis(deadline_ms);
-    let outcome = transfer::pass_on(&monitor, asked.target.map(Sid), patience).await;
+    let outcome = transfer::pass_on(&context, asked.target.map(Sid), patience).await;
     let status = if outcome.is_ok() {
         StatusCode::OK
     } else {

@@ -13,8 +13,8 @@ use super::guard::{self, Guard};
 use super::routes::{METRICS, WAYS};
 use super::sites::{Called, Names};
 use super::{commands, page};
-use crate::client_port::ClientPort;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::ClientPort;
 use crate::restore::Restorer;
 
 /// Where commands are unless `admin.commandURL` says otherwise.
@@ -59,8 +59,8 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn monitor(&self) -> Arc<Monitor> {
-        self.clients.monitor.clone()
+    pub(super) fn context(&self) -> Arc<ServerContext> {
+        self.clients.context.clone()
     }
 }
 
@@ -187,10 +187,10 @@ fn bare(path: &'static str) -> &'static str {
 
 /// All that the admin port answers.
 pub(super) fn router(clients: Arc<ClientPort>) -> Router {
-    let monitor = clients.monitor.clone();
-    let admin = monitor.settings.admin.as_ref();
+    let context = clients.context.clone();
+    let admin = context.settings.admin.as_ref();
     let url = admin.map_or(COMMANDS, |admin| &admin.command_url);
-    let names = Arc::new(Names::new(&monitor.settings));
+    let names = Arc::new(Names::new(&context.settings));
     let restorer = Restorer::new(clients.clone());
     let shared = Shared {
         page: Arc::new(page::Shared::new(clients.clone())),
@@ -201,7 +201,7 @@ pub(super) fn router(clients: Arc<ClientPort>) -> Router {
     let mut app = Router::new();
     for way in WAYS {
         for (path, answer) in way.open(&shared, url) {
-            let guard = Guard::new(monitor.clone(), names.clone(), *way);
+            let guard = Guard::new(context.clone(), names.clone(), *way);
             app = app.route(&path, guarded(answer, guard));
         }
     }
@@ -209,10 +209,10 @@ pub(super) fn router(clients: Arc<ClientPort>) -> Router {
 }
 
 /// Only `/metrics`.
-pub(super) fn metrics_router(monitor: Arc<Monitor>) -> Router {
-    let names = Arc::new(Names::new(&monitor.settings));
-    let answer = get(super::metrics_page).with_state(monitor.clone());
-    let guard = Guard::new(monitor, names, METRICS);
+pub(super) fn metrics_router(context: Arc<ServerContext>) -> Router {
+    let names = Arc::new(Names::new(&context.settings));
+    let answer = get(super::metrics_page).with_state(context.clone());
+    let guard = Guard::new(context, names, METRICS);
     Router::new().route(METRICS.path, guarded(answer, guard))
 }
 

@@ -18,8 +18,8 @@ use zk_storage::{Fs, StdFs, StorageError};
 use super::page::{self, AgentState, Request};
 use super::server::Asked;
 use super::{Failure, arguments, keys, open, print};
-use crate::nonce;
-use crate::shutdown;
+use crate::lifecycle::shutdown;
+use crate::net::nonce;
 
 /// Requests that wait for the same pass.
 const REQUESTS_MAX: usize = 16;

@@ -2,7 +2,7 @@
 
 use quorate_backup::{DnsFuture, DnsResolver};
 
-use crate::resolve;
+use crate::net::resolve;
 
 /// The resolver.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use zk_wire::Zxid;
 
 use super::arguments;
-use crate::resolve::{self, ResolveError};
-use crate::status::{self, StatusError};
+use crate::cli::status::{self, StatusError};
+use crate::net::resolve::{self, ResolveError};
 
 /// A server that is there answers within this.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

@@ -12,8 +12,8 @@ use super::timed::{Timed, Timings, newest_snapshot_at};
 use super::{Reading, restored};
 use crate::clock::Clock;
 use crate::config::{MembersFrom, Mode, Settings};
-use crate::peer_config::history_limits;
-use crate::shutdown::exit_code;
+use crate::lifecycle::peer_config::history_limits;
+use crate::lifecycle::shutdown::exit_code;
 
 /// The data directory cannot be used.
 #[derive(Debug, Error)]

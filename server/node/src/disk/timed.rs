@@ -14,7 +14,7 @@ use zk_wire::txn::Txn;
 
 use super::Reading;
 use crate::clock::Clock;
-use crate::metrics::Metrics;
+use crate::observability::metrics::Metrics;
 
 /// While the data directory is read, the log says so this often.
 const TELL_EACH: Duration = Duration::from_secs(5);

@@ -16,8 +16,8 @@ use super::open::recover;
 use super::throttled::Throttled;
 use super::{DiskQueue, DiskReport, Job};
 use crate::config::ConfigFiles;
-use crate::monitor::Monitor;
-use crate::shutdown::{exit_code, fatal};
+use crate::context::ServerContext;
+use crate::lifecycle::shutdown::{exit_code, fatal};
 
 /// Starts the thread; it ends when the queue is closed and empty. An error of the disk ends the
 /// process: what cannot be made durable must not be acknowledged by going on.
@@ -27,14 +27,14 @@ use crate::shutdown::{exit_code, fatal};
 pub fn spawn(
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
-    monitor: Arc<Monitor>,
+    context: Arc<ServerContext>,
 ) -> std::io::Result<JoinHandle<()>> {
     let saving = Arc::new(AtomicBool::new(false));
     let mut worker = Worker {
-        config_files: ConfigFiles::new(&monitor.settings),
+        config_files: ConfigFiles::new(&context.settings),
         storage,
         queue,
-        monitor,
+        context,
         saving,
         unflushed: false,
     };
@@ -50,9 +50,9 @@ pub fn spawn(
 }
 
 /// A snapshot is durable.
-fn note_snapshot(monitor: &Monitor) {
-    let now_s = monitor.clock.wall_ms() / 1000;
-    monitor.metrics.snapshot_at.set(now_s.unsigned_abs());
+fn note_snapshot(context: &ServerContext) {
+    let now_s = context.clock.wall_ms() / 1000;
+    context.metrics.snapshot_at.set(now_s.unsigned_abs());
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -74,7 +74,7 @@ impl WorkError {
 struct Worker {
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
-    monitor: Arc<Monitor>,
+    context: Arc<ServerContext>,
     saving: Arc<AtomicBool>,
     unflushed: bool,
     config_files: Option<ConfigFiles>,
@@ -82,7 +82,7 @@ struct Worker {
 
 impl Worker {
     fn batch(&mut self, ops: VecDeque<Job>) -> Result<(), WorkError> {
-        let metrics = &self.monitor.metrics;
+        let metrics = &self.context.metrics;
         metrics.batch_size.observe(ops.len() as u64);
         // All that waits is taken at once.
         metrics.stages.log_queue.observe(ops.len() as u64);
@@ -138,7 +138,7 @@ impl Worker {
                         state.snapshot(),
                         (zxid, state.digest()),
                     )?;
-                    note_snapshot(&self.monitor);
+                    note_snapshot(&self.context);
                     self.forget_restored()?;
                 }
                 DiskOp::SaveSnapshot(state) => {
@@ -158,7 +158,7 @@ impl Worker {
 
     /// Writes a transaction that waits since then.
     fn append(&mut self, zxid: Zxid, raw: &[u8], since: Instant) -> Result<(), StorageError> {
-        let processors = &self.monitor.metrics.processors;
+        let processors = &self.context.metrics.processors;
         let began = Instant::now();
         processors
             .log_wait
@@ -183,17 +183,17 @@ impl Worker {
         if !std::mem::take(&mut self.unflushed) {
             return Ok(());
         }
-        let before = self.monitor.clock.elapsed();
+        let before = self.context.clock.elapsed();
         self.storage.flush()?;
         self.forget_restored()?;
-        let took = self.monitor.clock.elapsed().saturating_sub(before);
-        self.monitor.metrics.fsync.observe_ms(took);
-        self.monitor.metrics.fsync_duration.observe(took);
-        let is_slow = took >= self.monitor.in_force().settings.fsync_warning;
-        let at_ms = self.monitor.clock.wall_ms();
-        self.monitor.history.flushed(at_ms, took, is_slow);
+        let took = self.context.clock.elapsed().saturating_sub(before);
+        self.context.metrics.fsync.observe_ms(took);
+        self.context.metrics.fsync_duration.observe(took);
+        let is_slow = took >= self.context.in_force().settings.fsync_warning;
+        let at_ms = self.context.clock.wall_ms();
+        self.context.history.flushed(at_ms, took, is_slow);
         if is_slow {
-            self.monitor.metrics.fsync_slow.inc();
+            self.context.metrics.fsync_slow.inc();
             warn!("fsync of the transaction log took {} ms", took.as_millis());
         }
         Ok(())
@@ -201,9 +201,9 @@ impl Worker {
 
     /// With data from a leader, nobody needs a restored state any more.
     fn forget_restored(&self) -> Result<(), StorageError> {
-        if self.monitor.set_restored(None).is_some() {
+        if self.context.set_restored(None).is_some() {
             info!("this server has data of the ensemble: removing the restored state");
-            restored::discard(&self.monitor.settings.data_dir)?;
+            restored::discard(&self.context.settings.data_dir)?;
         }
         Ok(())
     }
@@ -212,7 +212,7 @@ impl Worker {
         match self.storage.truncate_log(to)? {
             TruncOutcome::Truncated { last_zxid } => {
                 info!("truncated the log to {last_zxid}, as the leader asked");
-                let recovery = Box::new(recover(&mut self.storage, &self.monitor.settings)?);
+                let recovery = Box::new(recover(&mut self.storage, &self.context.settings)?);
                 self.queue.leave(DiskReport::Truncated(seq, recovery));
                 Ok(())
             }
@@ -243,16 +243,16 @@ impl Worker {
         }
         let body = Throttled::new(state.snapshot());
         let job = (self.storage).snapshot_job(zxid, body, (zxid, state.digest()))?;
-        let (saving, monitor) = (self.saving.clone(), self.monitor.clone());
+        let (saving, context) = (self.saving.clone(), self.context.clone());
         std::thread::Builder::new()
             .name("quorate-snapshot".into())
             .spawn(move || {
-                let before = monitor.clock.elapsed();
+                let before = context.clock.elapsed();
                 match job.run() {
                     Ok(SnapshotOutcome::Written { purged }) => {
-                        let took = monitor.clock.elapsed().saturating_sub(before);
-                        monitor.metrics.snapshot.observe_ms(took);
-                        note_snapshot(&monitor);
+                        let took = context.clock.elapsed().saturating_sub(before);
+                        context.metrics.snapshot.observe_ms(took);
+                        note_snapshot(&context);
                         info!(
                             "snapshot {zxid} written in {} ms, {purged} old files removed",
                             took.as_millis()

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorate_server::metrics::WITHOUT_MEANING;
+use quorate_server::observability::metrics::WITHOUT_MEANING;
 use rustix::process::Signal;
 use zk_wire::client::Request;
 
@@ -183,7 +183,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "digest_mismatches_count",
-        "src/metrics.rs",
+        "src/observability/metrics.rs",
         "what_the_core_tells_is_counted",
     ),
     (
@@ -198,7 +198,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "non_mtls_remote_conn_count",
-        "src/metrics.rs",
+        "src/observability/metrics.rs",
         "plain_connections_are_told_apart",
     ),
     (

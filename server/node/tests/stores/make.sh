@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the key stores that the unit tests of server/node/src/tls read, as keytool and OpenSSL write them.
+# Makes the key stores that the unit tests of server/node/src/net/tls read, as keytool and OpenSSL write them.
 # `keystore.pkcs12.legacy` is what keytool did up to Java 8 and 11: RC2 and Triple DES.
 set -euo pipefail
 cd "$(dirname "$0")"

@@ -4,12 +4,12 @@
 
 use super::Members;
 use crate::admin::json::Json;
-use crate::client_port::Client;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::Client;
 
 /// Everything about each connection.
-pub(super) fn all(monitor: &Monitor) -> Members {
-    by_port(monitor, |client| {
+pub(super) fn all(context: &ServerContext) -> Members {
+    by_port(context, |client| {
         let mut members = brief_members(client);
         let p = client.stats.picture();
         let (session, timeout_ms) = p.session.unwrap_or((0, 0));
@@ -31,13 +31,13 @@ pub(super) fn all(monitor: &Monitor) -> Members {
 }
 
 /// The counts of each connection.
-pub(super) fn brief(monitor: &Monitor) -> Members {
-    by_port(monitor, brief_members)
+pub(super) fn brief(context: &ServerContext) -> Members {
+    by_port(context, brief_members)
 }
 
-fn by_port(monitor: &Monitor, show: impl Fn(&Client) -> Members) -> Members {
+fn by_port(context: &ServerContext, show: impl Fn(&Client) -> Members) -> Members {
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
-    for client in monitor.clients() {
+    for client in context.clients() {
         let list = if client.secure {
             &mut secure
         } else {

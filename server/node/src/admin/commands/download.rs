@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tracing::{debug, info};
 use zk_core::Database;
 
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// Bytes that are read and handed over at once.
 const PIECE_LEN: usize = 256 * 1024;
@@ -41,13 +41,13 @@ pub(super) enum Parked {
 
 impl Parked {
     /// Makes the file where it can wait; gives its length, too.
-    pub(super) fn keep(state: &Database, monitor: &Monitor) -> io::Result<(usize, Self)> {
+    pub(super) fn keep(state: &Database, context: &ServerContext) -> io::Result<(usize, Self)> {
         let len = state.snapshot_len();
-        let free = monitor.metrics.data_space.free.value();
+        let free = context.metrics.data_space.free.value();
         if free / (SPARE_FACTOR + 1) < len {
             debug!("the disk has too little free space for a snapshot of {len} bytes");
         } else {
-            match on_disk(state, &monitor.settings.data_dir) {
+            match on_disk(state, &context.settings.data_dir) {
                 Ok((len, file)) => return Ok((len, Self::OnDisk(file))),
                 Err(e) => debug!("cannot write the snapshot to a temporary file: {e}"),
             }

@@ -11,19 +11,19 @@ use zk_wire::txn::DIGEST_VERSION;
 
 use super::Members;
 use crate::admin::json::Json;
-use crate::client_port::by_path;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::by_path;
 
 /// Sessions by their ends, and ephemerals by their sessions.
-pub(super) async fn dump(monitor: &Monitor) -> Option<Members> {
-    let (sessions, ephemerals) = monitor
+pub(super) async fn dump(context: &ServerContext) -> Option<Members> {
+    let (sessions, ephemerals) = context
         .queries
         .ask(|peer| (peer.session_report(), peer.ephemeral_report()))
         .await?;
     let expiry: Vec<(String, Json)> = match sessions {
         SessionReport::ByDeadline(buckets) => buckets
             .into_iter()
-            .map(|(at, ids)| (monitor.clock.wall_ms_at(at).to_string(), list(&ids)))
+            .map(|(at, ids)| (context.clock.wall_ms_at(at).to_string(), list(&ids)))
             .collect(),
         SessionReport::ByTimeout(_) => Vec::new(),
     };
@@ -44,8 +44,8 @@ fn list(ids: &[SessionId]) -> Json {
 }
 
 /// Digests at some transactions.
-pub(super) async fn digests(monitor: &Monitor) -> Option<Members> {
-    let digests = monitor.queries.ask(zk_core::Peer::digest_report).await?;
+pub(super) async fn digests(context: &ServerContext) -> Option<Members> {
+    let digests = context.queries.ask(zk_core::Peer::digest_report).await?;
     let rows = digests.into_iter().map(|(zxid, digest)| {
         Json::object([
             ("zxid", Json::Int(zxid.to_wire())),
@@ -56,13 +56,13 @@ pub(super) async fn digests(monitor: &Monitor) -> Option<Members> {
     Some(vec![("digests".into(), Json::List(rows.collect()))])
 }
 
-async fn ask(monitor: &Monitor) -> Option<BTreeMap<SessionId, Vec<String>>> {
-    monitor.queries.ask(zk_core::Peer::watch_report).await
+async fn ask(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
+    context.queries.ask(zk_core::Peer::watch_report).await
 }
 
 /// How many watch how much.
-pub(super) async fn watch_summary(monitor: &Monitor) -> Option<Members> {
-    let counts = monitor.queries.ask(zk_core::Peer::watch_counts).await?;
+pub(super) async fn watch_summary(context: &ServerContext) -> Option<Members> {
+    let counts = context.queries.ask(zk_core::Peer::watch_counts).await?;
     let [connections, paths, total] = counts.map(Json::count);
     Some(vec![
         ("num_connections".into(), connections),
@@ -72,8 +72,8 @@ pub(super) async fn watch_summary(monitor: &Monitor) -> Option<Members> {
 }
 
 /// Paths by session.
-pub(super) async fn watches(monitor: &Monitor) -> Option<Members> {
-    let watches = ask(monitor).await?;
+pub(super) async fn watches(context: &ServerContext) -> Option<Members> {
+    let watches = ask(context).await?;
     let rows = watches
         .into_iter()
         .map(|(id, paths)| (id.0.to_string(), Json::texts(paths)));
@@ -82,8 +82,8 @@ pub(super) async fn watches(monitor: &Monitor) -> Option<Members> {
 }
 
 /// Sessions by path.
-pub(super) async fn watches_by_path(monitor: &Monitor) -> Option<Members> {
-    let watches = ask(monitor).await?;
+pub(super) async fn watches_by_path(context: &ServerContext) -> Option<Members> {
+    let watches = ask(context).await?;
     let rows = by_path(&watches)
         .into_iter()
         .map(|(path, ids)| (path.to_owned(), list(&ids)));

@@ -10,15 +10,15 @@ use zk_wire::membership::{HostPort, Role, ServerSpec};
 
 use super::Members;
 use crate::admin::json::Json;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 
 /// Who leads.
-pub(super) fn leader(monitor: &Monitor) -> Members {
-    let Some((sid, membership)) = monitor.ensemble() else {
+pub(super) fn leader(context: &ServerContext) -> Members {
+    let Some((sid, membership)) = context.ensemble() else {
         let error = Json::text("server is not initialized");
         return vec![("error".into(), error)];
     };
-    let leader = monitor.published().status.leader;
+    let leader = context.published().status.leader;
     let spec = leader.and_then(|leader| membership.servers.get(&leader));
     vec![
         ("is_leader".into(), Json::Bool(leader == Some(sid))),
@@ -31,9 +31,9 @@ pub(super) fn leader(monitor: &Monitor) -> Members {
 }
 
 /// The observers that follow this server.
-pub(super) fn observers(monitor: &Monitor) -> Members {
-    let published = monitor.published();
-    let membership = monitor.ensemble().map(|(_, membership)| membership);
+pub(super) fn observers(context: &ServerContext) -> Members {
+    let published = context.published();
+    let membership = context.ensemble().map(|(_, membership)| membership);
     let observers: Vec<_> = published
         .status
         .learners
@@ -64,8 +64,8 @@ pub(super) fn observers(monitor: &Monitor) -> Members {
 }
 
 /// The voters and their addresses.
-pub(super) fn voting_view(monitor: &Monitor) -> Members {
-    let rows = monitor.ensemble().map(|(_, membership)| {
+pub(super) fn voting_view(context: &ServerContext) -> Members {
+    let rows = context.ensemble().map(|(_, membership)| {
         let voters = membership
             .servers
             .iter()
@@ -91,10 +91,10 @@ pub(super) fn voting_view(monitor: &Monitor) -> Members {
 }
 
 /// Phase, addresses and position of this member.
-pub(super) fn zab_state(monitor: &Monitor) -> Members {
-    let published = monitor.published();
+pub(super) fn zab_state(context: &ServerContext) -> Members {
+    let published = context.published();
     let s = &published.status;
-    let Some((sid, membership)) = monitor.ensemble().filter(|_| s.serving) else {
+    let Some((sid, membership)) = context.ensemble().filter(|_| s.serving) else {
         return vec![
             ("voting".into(), Json::Bool(false)),
             ("zabstate".into(), Json::text("")),

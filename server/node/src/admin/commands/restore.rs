@@ -17,7 +17,7 @@ use zk_core::Database;
 use super::{Shared, answer, refused};
 use crate::admin::json::Json;
 use crate::admin::restore::status_of;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
 use crate::restore::staged::Staged;
 use crate::restore::{self, RestoreError};
 
@@ -25,8 +25,8 @@ const NAME: &str = "restore";
 
 /// Handles the request.
 pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
-    let monitor = &shared.monitor;
-    let Some(admin) = monitor
+    let context = &shared.context;
+    let Some(admin) = context
         .settings
         .admin
         .as_ref()
@@ -40,9 +40,9 @@ pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
     };
     if !shared
         .restores
-        .admit(monitor.clock.elapsed(), admin.restore_interval)
+        .admit(context.clock.elapsed(), admin.restore_interval)
     {
-        monitor.metrics.restore_rate_limited.inc();
+        context.metrics.restore_rate_limited.inc();
         return refused(StatusCode::TOO_MANY_REQUESTS, NAME, "Rate limit exceeded");
     }
     match run(&shared, body).await {
@@ -59,21 +59,21 @@ pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
 /// Gives the zxid of the snapshot.
 async fn run(shared: &Shared, body: Body) -> Result<u64, RestoreError> {
     let restore = shared.restorer.begin()?;
-    let received = receive(&shared.monitor, body).await;
-    let earlier = received.inspect_err(|_| shared.monitor.metrics.restore_errors.inc())?;
+    let received = receive(&shared.context, body).await;
+    let earlier = received.inspect_err(|_| shared.context.metrics.restore_errors.inc())?;
     let zxid = earlier.last_applied().as_u64();
     restore.run(earlier, "/".into()).await?;
     Ok(zxid)
 }
 
 /// The snapshot waits on the disk until all of it is there.
-async fn receive(monitor: &Monitor, body: Body) -> Result<Database, RestoreError> {
+async fn receive(context: &ServerContext, body: Body) -> Result<Database, RestoreError> {
     let failed = |e: io::Error| {
         RestoreError::Refused(format!(
             "cannot keep the snapshot in the data directory: {e}"
         ))
     };
-    let data_dir = monitor.settings.data_dir.clone();
+    let data_dir = context.settings.data_dir.clone();
     let staged = spawn_blocking(move || Staged::open(&data_dir))
         .await?
         .map_err(failed)?;

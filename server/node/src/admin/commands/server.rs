@@ -9,14 +9,14 @@ use zk_wire::election::ServerState;
 
 use super::Members;
 use crate::admin::json::Json;
-use crate::client_port::{self, directory_sizes};
 use crate::config::{Mode, secrets};
-use crate::metrics::{self, Sizes};
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::{self, directory_sizes};
+use crate::observability::metrics::{self, Sizes};
 
 /// The settings.
-pub(super) fn configuration(monitor: &Monitor) -> Members {
-    let s = &monitor.settings;
+pub(super) fn configuration(context: &ServerContext) -> Members {
+    let s = &context.settings;
     let port = i64::from(client_port::conf_port(s.client.as_ref()));
     let server_id = match &s.mode {
         Mode::Standalone => 0,
@@ -24,7 +24,7 @@ pub(super) fn configuration(monitor: &Monitor) -> Members {
     };
     let directory =
         |path: &std::path::Path| Json::text(path.join("version-2").display().to_string());
-    let per_ip = monitor
+    let per_ip = context
         .in_force()
         .settings
         .connections_per_ip_max
@@ -52,8 +52,8 @@ pub(super) fn configuration(monitor: &Monitor) -> Members {
 }
 
 /// Bytes in the two directories.
-pub(super) async fn dirs(monitor: &Monitor) -> Members {
-    let [data, log] = directory_sizes(monitor).await;
+pub(super) async fn dirs(context: &ServerContext) -> Members {
+    let [data, log] = directory_sizes(context).await;
     vec![
         ("datadir_size".into(), Json::count(data)),
         ("logdir_size".into(), Json::count(log)),
@@ -70,13 +70,13 @@ pub(super) fn environment() -> Members {
 
 /// What a Java server tells about its machine: here the definitions that this server was given, and
 /// where it runs.
-pub(super) fn system_properties(monitor: &Monitor) -> Members {
+pub(super) fn system_properties(context: &ServerContext) -> Members {
     let mut properties: BTreeMap<String, String> = client_port::environment()
         .into_iter()
         .filter(|(key, _)| !key.starts_with("zookeeper.") && !key.starts_with("os.memory"))
         .map(|(key, value)| (key.to_owned(), value))
         .collect();
-    for (key, value) in &monitor.settings.properties {
+    for (key, value) in &context.settings.properties {
         properties.insert(key.clone(), value.clone());
     }
     properties
@@ -86,16 +86,19 @@ pub(super) fn system_properties(monitor: &Monitor) -> Members {
 }
 
 /// The mask.
-pub(super) fn trace_mask(monitor: &Monitor) -> Members {
-    vec![("tracemask".into(), Json::Int(monitor.trace_mask()))]
+pub(super) fn trace_mask(context: &ServerContext) -> Members {
+    vec![("tracemask".into(), Json::Int(context.trace_mask()))]
 }
 
 /// Sets the mask.
-pub(super) fn set_trace_mask(monitor: &Monitor, arguments: &HashMap<String, String>) -> Members {
+pub(super) fn set_trace_mask(
+    context: &ServerContext,
+    arguments: &HashMap<String, String>,
+) -> Members {
     match arguments.get("traceMask").map(|text| text.parse::<i64>()) {
         Some(Ok(mask)) => {
-            monitor.set_trace_mask(mask);
-            trace_mask(monitor)
+            context.set_trace_mask(mask);
+            trace_mask(context)
         }
         Some(Err(_)) | None => {
             let error = Json::text("setTraceMask requires long traceMask argument");
@@ -105,17 +108,17 @@ pub(super) fn set_trace_mask(monitor: &Monitor, arguments: &HashMap<String, Stri
 }
 
 /// The text of the file that the server began with, secrets hidden.
-pub(super) fn initial_configuration(monitor: &Monitor) -> Members {
-    let text = match &monitor.settings.mode {
-        Mode::Standalone => Json::text(secrets::masked_file(&monitor.settings.text)),
+pub(super) fn initial_configuration(context: &ServerContext) -> Members {
+    let text = match &context.settings.mode {
+        Mode::Standalone => Json::text(secrets::masked_file(&context.settings.text)),
         Mode::Ensemble { .. } => Json::Null,
     };
     vec![("initial_configuration".into(), text)]
 }
 
 /// The last snapshot: its zxid, and when, in seconds.
-pub(super) fn last_snapshot(monitor: &Monitor) -> Members {
-    let (zxid, wall_ms) = monitor.last_snapshot();
+pub(super) fn last_snapshot(context: &ServerContext) -> Members {
+    let (zxid, wall_ms) = context.last_snapshot();
     vec![
         ("zxid".into(), Json::text(format!("{:x}", zxid.as_u64()))),
         ("timestamp".into(), Json::Int(wall_ms / 1000)),
@@ -123,17 +126,17 @@ pub(super) fn last_snapshot(monitor: &Monitor) -> Members {
 }
 
 /// All metrics.
-pub(super) fn metrics(monitor: &Monitor) -> Members {
-    let published = monitor.published();
-    let mode = Monitor::mode_name(&published.status).unwrap_or("looking");
+pub(super) fn metrics(context: &ServerContext) -> Members {
+    let published = context.published();
+    let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
     let mut members: Members = vec![
         ("version".into(), Json::text(client_port::version())),
         ("server_state".into(), Json::text(mode)),
     ];
-    if let Some(state) = Monitor::peer_state(&published.status) {
+    if let Some(state) = ServerContext::peer_state(&published.status) {
         members.push(("peer_state".into(), Json::Text(state)));
     }
-    let lines = metrics::values(monitor).into_iter();
+    let lines = metrics::values(context).into_iter();
     members.extend(lines.map(|(key, value)| match value.as_str() {
         "NaN" => (key, Json::Text(value)),
         _ => (key, Json::Number(value)),
@@ -151,11 +154,11 @@ fn sizes(sizes: &Sizes) -> Json {
 }
 
 /// `server_stats`.
-pub(super) async fn stats(monitor: &Monitor) -> Members {
-    let [data, log] = directory_sizes(monitor).await;
-    let published = monitor.published();
-    let (s, m) = (&published.status, &monitor.metrics);
-    let mode = Monitor::mode_name(s).unwrap_or("looking");
+pub(super) async fn stats(context: &ServerContext) -> Members {
+    let [data, log] = directory_sizes(context).await;
+    let published = context.published();
+    let (s, m) = (&published.status, &context.metrics);
+    let mode = ServerContext::mode_name(s).unwrap_or("looking");
     let inner = Json::object([
         ("packets_sent", Json::count(m.packets_sent.value())),
         ("packets_received", Json::count(m.packets_received.value())),
@@ -175,7 +178,7 @@ pub(super) async fn stats(monitor: &Monitor) -> Members {
         ("min_latency", Json::count(m.latency.min())),
         (
             "num_alive_client_connections",
-            Json::count(monitor.connections()),
+            Json::count(context.connections()),
         ),
         ("uptime", Json::count(published.role_ms)),
         ("auth_failed_count", Json::Int(0)),

@@ -12,8 +12,8 @@ use tokio::sync::Semaphore;
 
 use super::download::{self, Parked};
 use super::{answer, refused};
-use crate::metrics::Limit;
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::observability::metrics::Limit;
 
 /// Snapshots that are made or sent at once.
 const DOWNLOADS_MAX: usize = 2;
@@ -52,32 +52,32 @@ impl Limiter {
 
 /// `snapshot`: the file's bytes, or with `streaming=false` only what is known about them.
 pub(super) async fn take(
-    monitor: &Arc<Monitor>,
+    context: &Arc<ServerContext>,
     snapshots: &Snapshots,
     arguments: &HashMap<String, String>,
 ) -> Response {
     let refuse = |status, why: &str| refused(status, "snapshot", why);
-    let admin = monitor.settings.admin.as_ref();
+    let admin = context.settings.admin.as_ref();
     let Some(admin) = admin.filter(|admin| admin.snapshot_enabled) else {
         let why = "Snapshot command is disabled";
         return refuse(StatusCode::SERVICE_UNAVAILABLE, why);
     };
     let Ok(place) = snapshots.places.clone().try_acquire_owned() else {
-        monitor.metrics.limits.count(Limit::SnapshotDownloads);
+        context.metrics.limits.count(Limit::SnapshotDownloads);
         let why = format!(
             "{DOWNLOADS_MAX} snapshots are being downloaded, which is the maximum; try again when one \
                      has finished"
         );
         return refuse(StatusCode::SERVICE_UNAVAILABLE, &why);
     };
-    let now = monitor.clock.elapsed();
+    let now = context.clock.elapsed();
     if !snapshots.limiter.admit(now, admin.snapshot_interval) {
-        monitor.metrics.snapshot_rate_limited.inc();
+        context.metrics.snapshot_rate_limited.inc();
         return refuse(StatusCode::TOO_MANY_REQUESTS, "Rate limit exceeded");
     }
-    let state = monitor.queries.ask(|peer| peer.database().clone());
+    let state = context.queries.ask(|peer| peer.database().clone());
     let failed = || {
-        monitor.metrics.snapshot_errors.inc();
+        context.metrics.snapshot_errors.inc();
         refuse(
             StatusCode::INTERNAL_SERVER_ERROR,
             "Error occurred during snapshot",
@@ -90,7 +90,7 @@ pub(super) async fn take(
         .get("streaming")
         .is_none_or(|text| text != "false");
     let zxid = state.last_applied();
-    let making = monitor.clone();
+    let making = context.clone();
     let made = tokio::task::spawn_blocking(move || match sends {
         true => Parked::keep(&state, &making).map(|(len, copy)| (len, Some(copy))),
         false => download::write(&state, &mut std::io::sink()).map(|len| (len, None)),
@@ -122,8 +122,8 @@ mod tests {
     use super::*;
     use crate::clock::Clock;
     use crate::config::{Flags, Settings};
-    use crate::query::Queries;
-    use crate::telemetry::Telemetry;
+    use crate::driver::query::Queries;
+    use crate::observability::telemetry::Telemetry;
 
     #[tokio::test]
     async fn what_cannot_be_made_is_counted() {
@@ -136,12 +136,12 @@ mod tests {
         let telemetry =
             Telemetry::start(&settings, None, Log::unread(), clock, &Handle::current()).unwrap();
         let (queries, asked) = Queries::channel();
-        let monitor = Arc::new(Monitor::new(clock, settings, queries, telemetry));
+        let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
         // The core has stopped.
         drop(asked);
-        let answer = take(&monitor, &Snapshots::default(), &HashMap::new()).await;
+        let answer = take(&context, &Snapshots::default(), &HashMap::new()).await;
         assert_eq!(answer.status(), StatusCode::INTERNAL_SERVER_ERROR);
-        let count = monitor.metrics.snapshot_errors.value();
+        let count = context.metrics.snapshot_errors.value();
         assert_eq!(count, 1, "{}", "snapshot_error_count");
     }
 

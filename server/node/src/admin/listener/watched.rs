@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-use crate::door::Place;
+use crate::net::door::Place;
 
 /// A stream of a place.
 pub(super) struct Watched<S> {

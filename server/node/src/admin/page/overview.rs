@@ -14,10 +14,10 @@ use super::members::{Health, Member, View};
 use super::names;
 use super::top_clients::{self, TopClients};
 use crate::admin::{StatusPage, status_page};
-use crate::client_port::Client;
 use crate::config::BindAddress;
-use crate::history::{Election, FsyncMinute, SlowFsync};
-use crate::monitor::Monitor;
+use crate::context::ServerContext;
+use crate::net::client_port::Client;
+use crate::observability::history::{Election, FsyncMinute, SlowFsync};
 
 /// An overview is made anew after this long; however many ask, it costs no more.
 const FRESH: Duration = Duration::from_millis(500);
@@ -89,8 +89,8 @@ pub(super) struct Overviews(Mutex<Option<(Duration, Arc<str>)>>);
 
 impl Overviews {
     /// An overview as JSON that is not older than half a second.
-    pub(super) fn current(&self, monitor: &Monitor) -> Arc<str> {
-        let now = monitor.clock.elapsed();
+    pub(super) fn current(&self, context: &ServerContext) -> Arc<str> {
+        let now = context.clock.elapsed();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, text)) = &*last
             && now.saturating_sub(*at) < FRESH
@@ -98,7 +98,7 @@ impl Overviews {
             return text.clone();
         }
         // Its parts have no maps with keys that are no texts, which alone JSON cannot have.
-        let text = serde_json::to_string(&overview(monitor)).unwrap_or_default();
+        let text = serde_json::to_string(&overview(context)).unwrap_or_default();
         let text: Arc<str> = text.into();
         *last = Some((now, text.clone()));
         text
@@ -108,23 +108,23 @@ impl Overviews {
 /// Handles the request.
 pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "application/json")];
-    let text = shared.overviews.current(shared.monitor());
+    let text = shared.overviews.current(shared.context());
     (kind, text.to_string()).into_response()
 }
 
-fn overview(monitor: &Monitor) -> Overview {
-    let published = monitor.published();
-    let clients = monitor.clients();
+fn overview(context: &ServerContext) -> Overview {
+    let published = context.published();
+    let clients = context.clients();
     let own = published.status.sid;
-    let members = members(monitor);
+    let members = members(context);
     let configs = published.status.configs.as_ref();
-    let id = monitor.settings.ensemble_id.as_deref();
+    let id = context.settings.ensemble_id.as_deref();
     Overview {
-        at_ms: monitor.clock.wall_ms(),
+        at_ms: context.clock.wall_ms(),
         name: names::of_ensemble(configs.map(|configs| &configs.committed), id),
         health: configs.map(|_| Health::of(&members, published.status.leader)),
-        status: status_page(monitor),
-        zone: monitor
+        status: status_page(context),
+        zone: context
             .in_force()
             .settings
             .zones
@@ -132,37 +132,37 @@ fn overview(monitor: &Monitor) -> Overview {
             .map(str::to_owned),
         role_ms: published.role_ms,
         members,
-        elections: monitor.history.elections(),
-        fsync: fsync(monitor),
+        elections: context.history.elections(),
+        fsync: fsync(context),
         top_clients: TopClients::of(&clients),
-        limits: limits(monitor, &clients),
+        limits: limits(context, &clients),
     }
 }
 
-fn members(monitor: &Monitor) -> Vec<Member> {
-    let status = &monitor.published().status;
+fn members(context: &ServerContext) -> Vec<Member> {
+    let status = &context.published().status;
     let Some(configs) = status.configs.as_ref() else {
         return Vec::new();
     };
-    let in_force = monitor.in_force();
+    let in_force = context.in_force();
     let leads = status.state == ServerState::Leading;
     let view = View {
         own: status.sid,
         serving: status.serving,
         leader: status.leader,
         learners: leads.then_some(status.learners.as_slice()),
-        now: monitor.clock.now().mono,
+        now: context.clock.now().mono,
         committed: &configs.committed,
         proposed: configs.proposed.as_ref(),
         zones: &in_force.settings.zones,
-        secure_port: secure_port(monitor),
+        secure_port: secure_port(context),
     };
     view.members()
 }
 
 /// The port of TLS, where clients have no other.
-fn secure_port(monitor: &Monitor) -> Option<u16> {
-    let settings = &monitor.settings;
+fn secure_port(context: &ServerContext) -> Option<u16> {
+    let settings = &context.settings;
     let tls = settings
         .tls
         .as_ref()
@@ -173,9 +173,9 @@ fn secure_port(monitor: &Monitor) -> Option<u16> {
     })
 }
 
-fn fsync(monitor: &Monitor) -> Fsync {
-    let summary = &monitor.metrics.fsync;
-    let threshold = monitor.in_force().settings.fsync_warning.as_millis();
+fn fsync(context: &ServerContext) -> Fsync {
+    let summary = &context.metrics.fsync;
+    let threshold = context.in_force().settings.fsync_warning.as_millis();
     Fsync {
         count: summary.count(),
         p50_ms: summary.quantile(500),
@@ -183,23 +183,23 @@ fn fsync(monitor: &Monitor) -> Fsync {
         p999_ms: summary.quantile(999),
         max_ms: summary.max(),
         slow_ms: u64::try_from(threshold).unwrap_or(u64::MAX),
-        slow_count: monitor.metrics.fsync_slow.value(),
-        slow: monitor.history.slow_fsyncs(),
-        minutes: monitor.history.fsync_minutes(),
+        slow_count: context.metrics.fsync_slow.value(),
+        slow: context.history.slow_fsyncs(),
+        minutes: context.history.fsync_minutes(),
     }
 }
 
-fn limits(monitor: &Monitor, clients: &[Arc<Client>]) -> Vec<Limit> {
-    let (limits, metrics) = (&monitor.settings.limits, &monitor.metrics);
-    let in_force = monitor.in_force();
-    let outstanding = monitor.published().status.outstanding;
+fn limits(context: &ServerContext, clients: &[Arc<Client>]) -> Vec<Limit> {
+    let (limits, metrics) = (&context.settings.limits, &context.metrics);
+    let in_force = context.in_force();
+    let outstanding = context.published().status.outstanding;
     let count = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     let rejected = metrics.connection_rejected.value();
     vec![
         Limit {
             key: "maxCnxns",
             what: "client connections",
-            used: Some(monitor.connections()),
+            used: Some(context.connections()),
             max: in_force.settings.connections_max.map(count),
             reached: Some(rejected),
         },

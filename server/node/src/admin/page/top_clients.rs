@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-use crate::client_port::Client;
+use crate::net::client_port::Client;
 
 /// Connections in each list.
 const LIST_MAX: usize = 10;

@@ -16,7 +16,7 @@ use zk_wire::data::Stat;
 use super::Shared;
 use crate::admin::access::Identities;
 use crate::admin::failure::failure;
-use crate::client_port::{Hidden, Znode, ZnodeError, read_znode};
+use crate::net::client_port::{Hidden, Znode, ZnodeError, read_znode};
 use crate::permissions::letters;
 
 /// Names of children in one answer.
@@ -118,7 +118,7 @@ pub(in crate::admin) async fn get(
     Extension(Identities(identities)): Extension<Identities>,
     Query(asked): Query<Asked>,
 ) -> Response {
-    if !shared.monitor().published().status.serving {
+    if !shared.context().published().status.serving {
         let why = "this server has no leader; znodes are shown again when it has one";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }

@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::address::Address;
 use super::error::ClientError;
-use crate::resolve;
+use crate::net::resolve;
 use crate::text_file::text_of;
 
 /// A connection of either kind.

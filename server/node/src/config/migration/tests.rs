@@ -28,7 +28,7 @@ fn sid(settings: &Settings) -> i64 {
 
 /// The quorum ports of each member, as the server looks for them.
 fn places(settings: &Settings) -> Vec<String> {
-    let (_, configs) = crate::members::at_start(settings).unwrap();
+    let (_, configs) = crate::net::members::at_start(settings).unwrap();
     let of = |line: &ServerSpec| {
         let places = line.quorum_places();
         let places: Vec<String> = places.iter().map(ToString::to_string).collect();

@@ -1,0 +1,504 @@
+//! Carries out what the core wants done.
+//!
+//! Nothing in here waits: a queue that is full closes its connection, and the core is told.
+
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tracing::{debug, info};
+use zk_core::{
+    Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, Output, Outputs, PeerEvent,
+    SESSION_ENDED,
+};
+use zk_wire::client::OpCode;
+use zk_wire::membership::{HostPort, ServerSpec};
+use zk_wire::quorum::Packet;
+use zk_wire::{Sid, Zxid};
+
+use crate::config::BindAddress;
+use crate::context::ServerContext;
+use crate::disk::DiskQueue;
+use crate::net::client_port::{Client, OUTBOX_MAX_BYTES, tell_closed};
+use crate::net::election_port::ElectionPort;
+use crate::net::members;
+use crate::net::nonce;
+use crate::net::outbox::Outbox;
+use crate::net::quorum_port::snapshot::{self, Activity};
+use crate::net::quorum_port::{Dial, LeaderSide, LearnerSide};
+use crate::observability::events;
+use crate::observability::flow::Flow;
+use crate::observability::history::Election;
+use crate::observability::metrics::Limit;
+use crate::observability::repeated::Repeated;
+use crate::observability::traces::{Answered, Writes};
+
+static LINKS: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("links between servers closed"));
+
+/// xid of watch events, the only frames that answer no request.
+const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
+
+/// The ports between servers, and what else moves with the members; a standalone server has none.
+#[derive(Debug)]
+pub struct PeerPorts {
+    /// Own id.
+    pub sid: Sid,
+    /// The members.
+    pub configs: Configs,
+    /// `quorumListenOnAllIPs`.
+    pub listen_all: bool,
+    /// Where the election port listens.
+    pub election_bind: watch::Sender<Option<Vec<BindAddress>>>,
+    /// Where the client port listens.
+    pub client_bind: watch::Sender<Option<BindAddress>>,
+    /// `clientPortAddress`.
+    pub client_kept_to: Option<String>,
+    /// Votes.
+    pub election: Arc<ElectionPort>,
+    /// As leader.
+    pub leader: LeaderSide,
+    /// As follower of whom observers follow; with the port.
+    pub master: Option<(u16, LeaderSide)>,
+    /// As learner.
+    pub learner: LearnerSide,
+}
+
+impl PeerPorts {
+    /// The members are these from here on.
+    fn reconfigure(&mut self, configs: Configs) {
+        let (sid, committed) = (self.sid, &configs.committed);
+        self.election
+            .set_addresses(members::election_addresses(sid, &configs, None));
+        let own = |places: fn(&ServerSpec) -> Vec<HostPort>| {
+            members::own_bind(sid, committed, self.listen_all, places)
+        };
+        let election = own(ServerSpec::election_places);
+        let quorum = own(ServerSpec::quorum_places);
+        move_to(&self.election_bind, election);
+        let client = members::client_bind(sid, committed, self.client_kept_to.as_deref());
+        move_to(&self.client_bind, client);
+        if let Some(bind) = quorum {
+            self.leader.set_bind(bind);
+        }
+        if let Some((port, master)) = &mut self.master
+            && let Some(bind) = members::own_bind(sid, committed, self.listen_all, |spec| {
+                spec.places_of(*port)
+            })
+        {
+            master.set_bind(bind);
+        }
+        self.configs = configs;
+    }
+}
+
+/// Tells a listener where to be; one that has no place any more stays where it is.
+fn move_to<At: PartialEq>(listener: &watch::Sender<Option<At>>, to: Option<At>) {
+    listener.send_if_modified(|at| {
+        let moves = to.is_some() && *at != to;
+        if moves {
+            *at = to;
+        }
+        moves
+    });
+}
+
+/// Connections by their numbers, and where everything else goes.
+#[derive(Debug)]
+pub struct Router {
+    context: Arc<ServerContext>,
+    disk: Arc<DiskQueue>,
+    peers: Option<PeerPorts>,
+    clients: HashMap<ConnId, Arc<Client>>,
+    links: HashMap<LinkId, Arc<Outbox>>,
+    touched_clients: Vec<Arc<Client>>,
+    touched_links: Vec<Arc<Outbox>>,
+    /// What is measured on the way.
+    pub(crate) flow: Flow,
+    /// Where requests are traced.
+    writes: Option<Writes>,
+    /// The last transaction that was applied here, for replies without a zxid.
+    zxid_applied: i64,
+    /// What the core must hear about, because carrying it out failed.
+    feedback: Vec<Input>,
+}
+
+impl Router {
+    /// Starts without connections.
+    #[must_use]
+    pub fn new(
+        context: Arc<ServerContext>,
+        disk: Arc<DiskQueue>,
+        peers: Option<PeerPorts>,
+    ) -> Self {
+        let flow = Flow::new(context.clock, peers.is_none());
+        let writes = context.telemetry.traces.are_on().then(Writes::default);
+        Self {
+            flow,
+            writes,
+            context,
+            disk,
+            peers,
+            clients: HashMap::new(),
+            links: HashMap::new(),
+            touched_clients: Vec::new(),
+            touched_links: Vec::new(),
+            zxid_applied: 0,
+            feedback: Vec::new(),
+        }
+    }
+
+    /// Enters a client.
+    pub fn client_opened(&mut self, conn: ConnId, client: Arc<Client>) {
+        self.flow.opened(conn);
+        self.clients.insert(conn, client);
+    }
+
+    /// Whether the core still knows this client.
+    #[must_use]
+    pub fn has_client(&self, conn: ConnId) -> bool {
+        self.clients.contains_key(&conn)
+    }
+
+    /// Removes a client; false when the core closed it before.
+    pub fn client_closed(&mut self, conn: ConnId) -> bool {
+        let due = self.flow.closed(conn);
+        if self.context.settings.limits.requests.stale_by_connection {
+            self.context.metrics.processors.stale_replies.add(due);
+        }
+        self.clients.remove(&conn).is_some()
+    }
+
+    /// Enters an accepted link.
+    pub fn link_opened(&mut self, link: LinkId, outbox: Arc<Outbox>) {
+        self.links.insert(link, outbox);
+    }
+
+    /// The disk has done everything up to `through`.
+    pub fn note_durable(&mut self, through: DiskSeq) {
+        self.flow.durable(&self.context.metrics, through);
+        if let Some(writes) = &mut self.writes {
+            writes.durable(through, self.context.clock.elapsed());
+        }
+    }
+
+    /// Something comes from another server.
+    pub fn note_peer(&self, input: &Input) {
+        self.flow.peer_input(&self.context.metrics, input);
+    }
+
+    /// Whether the core still knows this link.
+    #[must_use]
+    pub fn has_link(&self, link: LinkId) -> bool {
+        self.links.contains_key(&link)
+    }
+
+    /// Removes a link; false when the core closed it before.
+    pub fn link_closed(&mut self, link: LinkId) -> bool {
+        self.links.remove(&link).is_some()
+    }
+
+    /// Carries out all of `outputs`, in their order.
+    pub fn carry_out(&mut self, outputs: &mut Outputs) {
+        for output in outputs.drain(..) {
+            self.one(output);
+        }
+    }
+
+    /// Wakes the sockets that got something, once each; returns what the core must hear.
+    pub fn end_turn(&mut self) -> Vec<Input> {
+        for client in self.touched_clients.drain(..) {
+            client.outbox.flush();
+        }
+        for link in self.touched_links.drain(..) {
+            link.flush();
+        }
+        if let Some(writes) = &mut self.writes {
+            writes.forget_applied();
+        }
+        std::mem::take(&mut self.feedback)
+    }
+
+    fn one(&mut self, output: Output) {
+        match output {
+            Output::Disk { seq, op } => {
+                self.note_disk(seq, &op);
+                self.disk.push(seq, op);
+            }
+            Output::Notify { to, notification } => {
+                if let Some(peers) = &self.peers {
+                    peers.election.notify(to, &notification);
+                }
+            }
+            Output::Configs(configs) => self.reconfigure(*configs),
+            Output::QuorumPort { open } => {
+                if let Some(peers) = &mut self.peers {
+                    peers.leader.set_open(open);
+                }
+            }
+            Output::ObserverPort { open } => {
+                let peers = self.peers.as_mut();
+                if let Some((_, master)) = peers.and_then(|peers| peers.master.as_mut()) {
+                    master.set_open(open);
+                }
+            }
+            Output::DialLeader {
+                link,
+                leader,
+                patience_ms,
+            } => {
+                self.dial(link, leader, Duration::from_millis(patience_ms));
+            }
+            Output::ToLink { link, packet } => {
+                let passing_on = self.flow.passing_on(&packet);
+                self.send_packet(link, &packet);
+                self.flow.passed_on(passing_on);
+            }
+            Output::SnapshotToLink { link, state } => {
+                self.send_packet(link, &Packet::Snap(state.last_applied()));
+                if let (Some(outbox), Some(peers)) = (self.links.get(&link), &self.peers) {
+                    let activity = Activity::new(link, peers.learner.to_core.clone());
+                    outbox.push_stream(snapshot::pieces(&state, activity));
+                }
+            }
+            Output::CloseLink { link, why } => {
+                if let Some(outbox) = self.links.remove(&link) {
+                    LINKS.info(None, format_args!("closing link {}: {why}", link.0));
+                    outbox.finish(why);
+                }
+            }
+            Output::ToClient { conn, frame } => self.send_frame(conn, &frame),
+            Output::CloseClient { conn, why } => {
+                self.flow.closed(conn);
+                if let Some(client) = self.clients.remove(&conn) {
+                    if why == SESSION_ENDED {
+                        debug!("closing client {}: {why}", client.address);
+                    } else {
+                        tell_closed(client.address, why);
+                    }
+                    client.outbox.finish(why);
+                }
+            }
+            Output::Discard(old) => discard(old),
+            Output::Event(event) => self.event(&event),
+        }
+    }
+
+    fn reconfigure(&mut self, configs: Configs) {
+        let settings = &self.context.settings;
+        // It lost its disk around the end of a migration. It is a member, which it learns at its next start.
+        let migration = settings.migration.as_ref();
+        if migration.is_some_and(|m| !m.votes && m.is_over(&configs.committed)) {
+            self.context.restart.notify_one();
+        }
+        if let Some(peers) = &mut self.peers {
+            peers.reconfigure(members::with_addresses(settings, configs));
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are only noted")]
+    fn event(&mut self, event: &PeerEvent) {
+        // The most frequent ones: with each request.
+        if self.context.metrics.namespace_event(event) {
+            return;
+        }
+        let ended = match event {
+            PeerEvent::Transferred { to } => Some(Ok(*to)),
+            PeerEvent::TransferFailed { why } => Some(Err((*why).to_owned())),
+            PeerEvent::TransferRefused { why } => Some(Err(why.clone())),
+            PeerEvent::Formed => {
+                self.context.formed.send_replace(Some(Ok(())));
+                None
+            }
+            PeerEvent::FormRefused { why } => {
+                self.context.formed.send_replace(Some(Err(why.clone())));
+                None
+            }
+            PeerEvent::Elected {
+                leader,
+                took_ms,
+                cause,
+                election,
+            } => {
+                let at_ms = self.context.clock.wall_ms();
+                let votes = election.as_deref();
+                let election = Election::new(at_ms, *leader, *cause, *took_ms, votes);
+                self.context.history.elected(election);
+                None
+            }
+            PeerEvent::Audited(audited) => {
+                self.context.telemetry.audit.note(audited);
+                None
+            }
+            PeerEvent::MayLeave => {
+                self.context.may_leave.send_replace(true);
+                None
+            }
+            PeerEvent::Applied { zxid, .. } => {
+                self.zxid_applied = zxid.to_wire();
+                if let Some(writes) = &mut self.writes {
+                    writes.applied(*zxid, self.context.clock.elapsed());
+                }
+                None
+            }
+            PeerEvent::RoleLost { .. } => {
+                self.writes = self.writes.take().map(|_| Writes::default());
+                None
+            }
+            _ => None,
+        };
+        if ended.is_some() {
+            self.context.transfers.send_replace(ended);
+        }
+        self.flow.event(&self.context.metrics, event);
+        events::note(&self.context.metrics, event);
+    }
+
+    fn note_disk(&mut self, seq: DiskSeq, op: &DiskOp) {
+        let metrics = &self.context.metrics;
+        match op {
+            DiskOp::Append { zxid, raw } => {
+                metrics.proposal_sizes.observe(raw.len() as u64);
+                self.flow.logged(metrics, *zxid, raw);
+                self.flow.queued_for_disk(metrics, seq, raw);
+                if let Some(writes) = &mut self.writes {
+                    writes.logged(*zxid, seq, self.context.clock.elapsed());
+                }
+            }
+            DiskOp::SaveSnapshot(state) | DiskOp::InstallSnapshot(state) => {
+                self.context.note_snapshot(state.last_applied());
+            }
+            DiskOp::AcceptedEpoch(_)
+            | DiskOp::CurrentEpoch(_)
+            | DiskOp::ReadLog { .. }
+            | DiskOp::Config(_)
+            | DiskOp::Initialize
+            | DiskOp::Distrust
+            | DiskOp::Truncate { .. } => {}
+        }
+    }
+
+    fn dial(&mut self, link: LinkId, leader: Sid, patience: Duration) {
+        let Some(peers) = &self.peers else { return };
+        let port = peers.master.as_ref().map(|(port, _)| *port);
+        let masters =
+            port.map(|port| members::observer_master_addresses(&peers.configs, peers.sid, port));
+        let mut addresses = masters.unwrap_or_default();
+        if addresses.is_empty() {
+            addresses = members::quorum_addresses(&peers.configs, leader);
+        } else {
+            // Observers spread over the followers, and come to another one after a failure.
+            let [first, ..] = nonce::fresh();
+            let first = usize::from(first) % addresses.len();
+            addresses.rotate_left(first);
+        }
+        if addresses.is_empty() {
+            info!("the leader, server {leader}, is not a member");
+            self.feedback.push(Input::LinkClosed { link });
+            return;
+        }
+        let dial = Dial {
+            link,
+            addresses,
+            patience,
+        };
+        self.links.insert(link, peers.learner.dial(dial));
+    }
+
+    fn send_packet(&mut self, link: LinkId, packet: &Packet) {
+        let Some(outbox) = self.links.get(&link) else {
+            return;
+        };
+        if outbox.push(packet.encode()).is_ok() {
+            if !self
+                .touched_links
+                .last()
+                .is_some_and(|last| Arc::ptr_eq(last, outbox))
+            {
+                self.touched_links.push(outbox.clone());
+            }
+            return;
+        }
+        let line = format_args!("closing link {}: too far behind", link.0);
+        LINKS.info(None, line);
+        outbox.finish("too far behind");
+        self.links.remove(&link);
+        self.feedback.push(Input::LinkClosed { link });
+    }
+
+    fn send_frame(&mut self, conn: ConnId, frame: &bytes::Bytes) {
+        let Some(client) = self.clients.get(&conn) else {
+            return;
+        };
+        let metrics = &self.context.metrics;
+        metrics.packets_sent.inc();
+        metrics.response_bytes.add(frame.len() as u64);
+        metrics.response_sizes.observe(frame.len() as u64);
+        client.sent.inc();
+        if frame.starts_with(&EVENT_XID) {
+            metrics.stages.watch_bytes.add(frame.len() as u64);
+        } else if let Some(since) = client.throttle.answered() {
+            let now = self.context.clock.elapsed();
+            let took = now.saturating_sub(since);
+            self.flow.answered(metrics, conn, now);
+            let rules = &self.context.settings.limits.requests;
+            if rules.stale_by_latency && took > client.session_timeout {
+                metrics.processors.stale_replies.inc();
+            }
+            metrics.latency.observe_ms(took);
+            let [took_ms, now_ms] =
+                [took, now].map(|t| u64::try_from(t.as_millis()).unwrap_or(u64::MAX));
+            let asked = client
+                .stats
+                .replied(frame, took_ms, now_ms, self.zxid_applied);
+            let logged = asked.as_ref().and_then(|asked| asked.operation);
+            let logged = logged.map(is_logged);
+            if let Some(traced) = asked.and_then(|asked| asked.traced) {
+                let mut answered = Answered::new(*traced, client, frame, now);
+                if let (Some(writes), Some(true)) = (&self.writes, logged) {
+                    answered.write = writes.of(Zxid::from_wire(answered.zxid));
+                }
+                self.context.telemetry.traces.answered(answered);
+            }
+            match logged {
+                Some(true) => metrics.update_latency.observe(took_ms),
+                Some(false) => metrics.read_latency.observe(took_ms),
+                None => {}
+            }
+        }
+        if client.outbox.push_frame(frame).is_ok() {
+            if !self
+                .touched_clients
+                .last()
+                .is_some_and(|last| Arc::ptr_eq(last, client))
+            {
+                self.touched_clients.push(client.clone());
+            }
+            self.context.relieve();
+            return;
+        }
+        let unread = OUTBOX_MAX_BYTES >> 20;
+        let why = format_args!("it does not read its replies: {unread} MiB are waiting");
+        tell_closed(client.address, why);
+        metrics.slow_clients_closed.inc();
+        metrics.limits.count(Limit::UnreadReplies);
+        client.outbox.finish("the client does not read its replies");
+        self.clients.remove(&conn);
+        self.flow.closed(conn);
+        self.feedback.push(Input::ClientClosed { conn });
+    }
+}
+
+/// Whether an operation goes through the log.
+fn is_logged(operation: OpCode) -> bool {
+    operation.is_write() || matches!(operation, OpCode::CreateSession | OpCode::CloseSession)
+}
+
+/// Drops what may be large on a thread of its own.
+fn discard(old: Discarded) {
+    let thread = std::thread::Builder::new().name("quorate-discard".into());
+    if let Err(e) = thread.spawn(move || drop(old)) {
+        // It is dropped by now, and that took longer.
+        debug!("no thread to give memory back: {e}");
+    }
+}

@@ -1,0 +1,195 @@
+//! The memory that this process may use, and how much of it clients may.
+//!
+//! The tree with its snapshot needs most, and grows by what people want to keep. What only waits, and what
+//! clients could pile up against each other, gets small parts: an eighth each for replies that are not read,
+//! for requests on their way in, and for watches, and less for sessions and the committed log. With all of them used up, more than half
+//! is left.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use crate::config::MemoryLimits;
+
+/// Most bytes of the committed log in memory. A learner that is further behind is synchronized from the disk.
+const HISTORY_MAX: u64 = 8 << 20;
+
+/// The memory that is assumed where the system does not tell, bytes.
+const UNTOLD: u64 = 1 << 30;
+
+/// What this process may use, bytes.
+static MEMORY: LazyLock<u64> = LazyLock::new(|| {
+    of_this_process(Path::new("/proc"), Path::new("/sys/fs/cgroup")).unwrap_or(UNTOLD)
+});
+
+/// Memory for each session that there may be, bytes: one takes some hundred, and its connection much more.
+const PER_SESSION: u64 = 8 * 1024;
+
+/// The largest snapshot that a running server restores, bytes. It is in memory twice by the end.
+pub(crate) fn restore_bytes() -> u64 {
+    *MEMORY / 4
+}
+
+/// How much clients may keep in memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Shares {
+    /// Replies and events that wait to be read, bytes.
+    pub replies_bytes: u64,
+    /// Long requests that come in or are under way, bytes.
+    pub requests_bytes: u64,
+    /// Watches, bytes.
+    pub watches_bytes: u64,
+    /// Sessions.
+    pub sessions: u64,
+    /// The committed log, for servers that reconnect, bytes.
+    pub history_bytes: u64,
+}
+
+impl Shares {
+    /// As the settings say, and where they say nothing as the memory of this process allows.
+    #[must_use]
+    pub fn here(settings: &MemoryLimits) -> Self {
+        Self::of(settings, *MEMORY)
+    }
+
+    fn of(settings: &MemoryLimits, memory: u64) -> Self {
+        let eighth = memory / 8;
+        Self {
+            replies_bytes: settings.replies_bytes.unwrap_or(eighth),
+            requests_bytes: eighth,
+            watches_bytes: settings.watches_bytes.unwrap_or(eighth),
+            sessions: settings.sessions.unwrap_or(memory / PER_SESSION),
+            history_bytes: (memory / 128).min(HISTORY_MAX),
+        }
+    }
+}
+
+/// The least of what the machine has and what each control group allows in which this process is; of both
+/// versions, since a machine may have both.
+fn of_this_process(proc: &Path, groups: &Path) -> Option<u64> {
+    let own = std::fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
+    let limits = own.lines().filter_map(|line| {
+        let (_, line) = line.split_once(':')?;
+        let (controllers, path) = line.split_once(':')?;
+        let path = path.trim_start_matches('/');
+        if controllers.is_empty() {
+            return least(groups, path, "memory.max");
+        }
+        let is_memory = controllers.split(',').any(|name| name == "memory");
+        let root = groups.join("memory");
+        is_memory.then(|| least(&root, path, "memory.limit_in_bytes"))?
+    });
+    limits.chain(of_machine(proc)).min()
+}
+
+fn of_machine(proc: &Path) -> Option<u64> {
+    let text = std::fs::read_to_string(proc.join("meminfo")).ok()?;
+    let line = text.lines().find_map(|l| l.strip_prefix("MemTotal:"))?;
+    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    Some(kib * 1024)
+}
+
+/// The least limit from the group `path` up to the root. In a container the path may be that of the machine,
+/// of which only the root is there.
+fn least(root: &Path, path: &str, file: &str) -> Option<u64> {
+    let group = root.join(path);
+    let up = group.ancestors().take_while(|dir| dir.starts_with(root));
+    let limits = up.filter_map(|dir| {
+        let text = std::fs::read_to_string(dir.join(file)).ok()?;
+        text.trim().parse::<u64>().ok()
+    });
+    limits.min()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+
+    use super::*;
+    use crate::observability::metrics::{Kind, Limit};
+
+    /// The page that lists every limit.
+    const PAGE: &str = include_str!("../../../../docs/limits.md");
+
+    #[test]
+    fn the_page_has_a_row_for_each_limit() {
+        let label = |line: &str| {
+            let last = line.strip_suffix(" |")?.rsplit(" | ").next()?;
+            Some(last.trim_matches('`').to_owned())
+        };
+        let rows = PAGE.lines().filter(|line| line.starts_with("| "));
+        let listed: BTreeSet<String> = rows.filter_map(label).collect();
+        for limit in Limit::ALL {
+            assert!(listed.contains(limit.name()), "{limit:?}");
+        }
+    }
+
+    const UNSET: MemoryLimits = MemoryLimits {
+        replies_bytes: None,
+        watches_bytes: None,
+        sessions: None,
+    };
+
+    fn reported(own: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let dir = tempfile::tempdir().unwrap();
+        let (proc, groups) = (dir.path().join("proc"), dir.path().join("groups"));
+        fs::create_dir_all(proc.join("self")).unwrap();
+        fs::write(proc.join("self/cgroup"), own).unwrap();
+        fs::write(
+            proc.join("meminfo"),
+            "MemTotal:    8000 kB\nMemFree: 1 kB\n",
+        )
+        .unwrap();
+        for (path, text) in files {
+            let path = groups.join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        of_this_process(&proc, &groups)
+    }
+
+    #[test]
+    fn the_least_limit_on_the_way_up_counts() {
+        assert_eq!(reported("", &[]), Some(8_192_000));
+        let two = [
+            ("pod/memory.max", "5000\n"),
+            ("pod/box/memory.max", "max\n"),
+        ];
+        assert_eq!(reported("0::/pod/box\n", &two), Some(5000));
+        let one = [
+            ("memory/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("memory/a/memory.limit_in_bytes", "7000\n"),
+            ("memory/a/b/memory.limit_in_bytes", "6000\n"),
+        ];
+        assert_eq!(
+            reported("4:cpu:/x\n3:memory:/a/b\n0::/\n", &one),
+            Some(6000)
+        );
+        assert_eq!(reported("4:cpu:/x\n3:memory:/\n", &one), Some(8_192_000));
+        // A container that sees its own group as the root, under the path that the machine knows.
+        let inner = [("memory.max", "4000\n")];
+        assert_eq!(reported("0::/system/box-1\n", &inner), Some(4000));
+    }
+
+    #[test]
+    fn the_shares_leave_more_than_half_and_settings_come_first() {
+        let memory = 512 << 20;
+        let all = Shares::of(&UNSET, memory);
+        assert_eq!((all.replies_bytes, all.sessions), (64 << 20, 65_536));
+        let used = all.replies_bytes + all.requests_bytes + all.watches_bytes + memory / 16;
+        let used = used + all.history_bytes;
+        assert!(used < memory / 2);
+        assert_eq!(Shares::of(&UNSET, 64 << 30).history_bytes, HISTORY_MAX);
+        let set = MemoryLimits {
+            replies_bytes: Some(1),
+            watches_bytes: Some(2),
+            sessions: Some(3),
+        };
+        let all = Shares::of(&set, memory);
+        assert_eq!(
+            (all.replies_bytes, all.watches_bytes, all.sessions),
+            (1, 2, 3)
+        );
+        assert!(Shares::here(&UNSET).sessions > 1000);
+    }
+}

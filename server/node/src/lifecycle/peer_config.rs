@@ -1,0 +1,61 @@
+//! What the core is told of the settings.
+
+use zk_core::config::ClientLimits;
+use zk_core::{Bugs, HistoryLimits, PeerConfig};
+use zk_wire::Sid;
+
+use crate::clock::Clock;
+use crate::config::{Mode, Settings};
+use crate::lifecycle::memory::Shares;
+
+/// The id that marks the sessions of a server alone.
+const STANDALONE_SID: Sid = Sid(1);
+
+/// How much of the committed log is in memory.
+pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
+    let bytes = Shares::here(&s.limits.memory).history_bytes;
+    HistoryLimits {
+        len: s.history_len,
+        bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+    }
+}
+
+/// The core's part of the settings.
+pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
+    let (sid, membership) = match &s.mode {
+        Mode::Standalone => (STANDALONE_SID, None),
+        Mode::Ensemble { sid, membership } => (*sid, Some(membership.clone())),
+    };
+    let shares = Shares::here(&s.limits.memory);
+    PeerConfig {
+        sid,
+        membership,
+        proposed: s.proposed.clone(),
+        joining: s.joining.as_ref().map(|line| line.role),
+        tick_ms: s.tick_ms,
+        init_limit: s.init_limit,
+        sync_limit: s.sync_limit,
+        heartbeat_timeout_ms: s.heartbeat_timeout_ms,
+        session_timeout_min_ms: s.sessions.timeout_min_ms,
+        session_timeout_max_ms: s.sessions.timeout_max_ms,
+        snap_count: s.snap_count,
+        snap_bytes: s.snap_bytes,
+        history: history_limits(s),
+        seed: clock.seed(),
+        auth: s.auth.clone(),
+        sessions: s.sessions.kinds,
+        kinds: s.kinds,
+        roll_over_at: zk_core::config::ROLL_OVER_AT,
+        observer_masters: s.observer_master_port.is_some(),
+        transfer: s.transfer,
+        hold: s.hold,
+        limits: ClientLimits {
+            replies_bytes: shares.replies_bytes,
+            watches_bytes: shares.watches_bytes,
+            sessions: shares.sessions,
+        },
+        reconfig: s.reconfig,
+        audit: s.audit.is_some(),
+        bugs: Bugs::default(),
+    }
+}

@@ -1,0 +1,143 @@
+//! The ports between servers.
+
+use std::sync::Arc;
+
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tracing::info;
+use zk_wire::membership::HostPort;
+
+use super::ServeError;
+use crate::config::{Mode, Settings};
+use crate::context::ServerContext;
+use crate::driver::router::PeerPorts;
+use crate::lifecycle::shutdown::{self, exit_code};
+use crate::net::connect;
+use crate::net::door::Door;
+use crate::net::election_port::{self, ElectionPort, ElectionSettings};
+use crate::net::members;
+use crate::net::messages::PeerMessage;
+use crate::net::peer_auth::PeerAuth;
+use crate::net::quorum_port::{self, LeaderPort, LeaderSide, LearnerSide};
+use crate::net::tls::{Listener, PeerSecurity};
+use crate::observability::metrics::Limit;
+
+/// Reads the keys for connections between servers.
+pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, ServeError> {
+    let settings = &context.settings;
+    let (Some(tls), Mode::Ensemble { .. }) = (&settings.peer_tls, &settings.mode) else {
+        return Ok(PeerSecurity::default());
+    };
+    let contexts = super::open_tls(context, &tls.keys, Listener::Quorum)?;
+    let (subject, ends) = contexts.own_certificate();
+    info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
+    Ok(PeerSecurity::new(contexts, tls.dials, tls.takes_plain))
+}
+
+/// The ports of a member; `None`: there are no members.
+pub(super) fn ports(
+    context: &Arc<ServerContext>,
+    runtime: &Handle,
+    security: PeerSecurity,
+    to_core: &mpsc::Sender<PeerMessage>,
+) -> Option<PeerPorts> {
+    let settings = &context.settings;
+    let (sid, configs) = members::at_start(settings)?;
+    let door = |name| Door::new(name, Limit::PeerConnections, context.metrics.limits.clone());
+    // Its line is in no list while it joins.
+    let joining = settings.joining.as_ref();
+    let auth = PeerAuth::new(context.clone());
+    let election = ElectionSettings {
+        sid,
+        addresses: members::election_addresses(sid, &configs, joining),
+        connect_timeout: settings.election_connect_timeout,
+        handshake_timeout: settings.election_handshake_timeout,
+        silence_max: settings.multi_address.silence_max,
+        security: security.clone(),
+        auth: auth.clone(),
+        door: door("election port"),
+    };
+    let field_len_max = quorum_port::field_len_max(settings.limits.jute_maxbuffer);
+    let listen_all = settings.quorum_listen_all;
+    let line = configs.committed.servers.get(&sid).or(joining)?.clone();
+    let own = |places: &[HostPort]| members::bind_of(places, listen_all);
+    let silence_max = settings.multi_address.silence_max;
+    let leader = LeaderPort {
+        name: "quorum port",
+        bind_pause: quorum_port::QUORUM_BIND_PAUSE,
+        bind: own(&line.quorum_places()),
+        field_len_max,
+        security: security.clone(),
+        auth: auth.clone(),
+        door: door("quorum port"),
+        closing: context.metrics.link_closing.clone(),
+        to_core: to_core.clone(),
+    };
+    let leader = LeaderSide::new(runtime.clone(), leader);
+    let master = settings.observer_master_port.map(|port| {
+        let bind = own(&line.places_of(port));
+        let master = LeaderPort {
+            name: "observerMasterPort",
+            bind_pause: quorum_port::OBSERVER_BIND_PAUSE,
+            bind,
+            field_len_max,
+            security: security.clone(),
+            auth: auth.clone(),
+            door: door("observerMasterPort"),
+            closing: context.metrics.link_closing.clone(),
+            to_core: to_core.clone(),
+        };
+        (port, leader.beside(master))
+    });
+    Some(PeerPorts {
+        sid,
+        listen_all,
+        election_bind: watch::Sender::new(Some(own(&line.election_places()))),
+        client_bind: watch::Sender::new(settings.client.clone()),
+        client_kept_to: settings.client_kept_to.clone(),
+        election: ElectionPort::new(runtime.clone(), election, to_core.clone()),
+        leader,
+        master,
+        learner: LearnerSide {
+            runtime: runtime.clone(),
+            retry_delay: settings.leader_connect_delay,
+            answer_max: silence_max.unwrap_or(connect::ANSWER_MAX),
+            field_len_max,
+            security,
+            auth,
+            closing: context.metrics.link_closing.clone(),
+            to_core: to_core.clone(),
+        },
+        configs,
+    })
+}
+
+/// Keeps the election port where the members say that it is.
+pub(super) fn open_election_port(settings: &Settings, ports: &PeerPorts) {
+    // Whoever connects to this address takes it for the voter.
+    if settings.migration.as_ref().is_some_and(|m| !m.votes) {
+        return;
+    }
+    let (election, mut at) = (ports.election.clone(), ports.election_bind.subscribe());
+    let attempts = settings.election_bind_attempts;
+    tokio::spawn(async move {
+        loop {
+            let Some(bind) = at.borrow_and_update().clone() else {
+                return;
+            };
+            tokio::select! {
+                ended = election_port::run(election.clone(), bind, attempts) => {
+                    if let Err(e) = ended {
+                        let why =
+                            format!("{e}; check quorumListenOnAllIPs and electionPortBindRetry");
+                        shutdown::fatal(exit_code::ELECTION_PORT, &why);
+                    }
+                    return;
+                }
+                changed = at.changed() => if changed.is_err() {
+                    return;
+                }
+            }
+        }
+    });
+}

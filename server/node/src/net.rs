@@ -1,0 +1,17 @@
+//! Sockets: the ports for clients and between servers, and what they share.
+
+pub mod client_port;
+pub mod connect;
+pub mod descriptors;
+pub mod door;
+pub mod election_port;
+pub mod kerberos;
+pub mod listen;
+pub mod members;
+pub(crate) mod messages;
+pub mod nonce;
+pub mod outbox;
+pub mod peer_auth;
+pub mod quorum_port;
+pub mod resolve;
+pub mod tls;

@@ -1,0 +1,406 @@
+//! One client connection: frames in, frames out.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
+use zk_core::{ClientFrame, ConnId};
+use zk_wire::Id;
+use zk_wire::client::{ConnectRequest, RequestHeader};
+
+use crate::net::client_port::admission::{Passed, admit, late};
+use crate::net::client_port::ending::{Ending, other_protocol};
+use crate::net::client_port::four_letter::{self, Asker, SET_TRACE_MASK, TELNET_CLOSE};
+use crate::net::client_port::frames::{Frame, Frames};
+use crate::net::client_port::greeting::{Greeted, Speaks, greet};
+use crate::net::client_port::large::Large;
+use crate::net::client_port::listener::ClientPort;
+use crate::net::client_port::places::Place;
+use crate::net::client_port::request_throttle::RequestThrottle;
+use crate::net::client_port::stats::ConnStats;
+use crate::net::kerberos::Exchange;
+use crate::net::outbox::{DRAIN_MAX, Outbox};
+use crate::observability::metrics::{Counter, Limit};
+use crate::observability::traces::Traced;
+
+/// Replies and events that may wait for one client, bytes. A reader this slow is better off with a
+/// new connection.
+pub(crate) const OUTBOX_MAX_BYTES: usize = 64 * 1024 * 1024;
+
+/// How long a client may take to read the answer to a four-letter word.
+const ANSWER_MAX: Duration = Duration::from_secs(30);
+
+/// The driver's end of a connection.
+#[derive(Debug)]
+pub struct Client {
+    /// What is to be written.
+    pub outbox: Outbox,
+    /// Requests under way.
+    pub throttle: RequestThrottle,
+    /// Remote address.
+    pub address: SocketAddr,
+    /// What the transport proved beside the address.
+    pub identities: Vec<Id>,
+    /// The time-out of its session.
+    pub session_timeout: Duration,
+    /// Whether the connection is encrypted.
+    pub secure: bool,
+    /// What is known about its requests.
+    pub stats: ConnStats,
+    /// Frames received.
+    pub received: Counter,
+    /// Frames sent.
+    pub sent: Counter,
+}
+
+/// From a connection to the driver.
+#[derive(Debug)]
+pub enum ClientMessage {
+    /// The first frame.
+    Connect {
+        /// A new number.
+        conn: ConnId,
+        /// How to answer.
+        client: Arc<Client>,
+        /// What it asks.
+        request: ConnectRequest,
+    },
+    /// A later frame.
+    Frame {
+        /// Whose.
+        conn: ConnId,
+        /// The decoded frame.
+        frame: ClientFrame,
+        /// When, since the start of the process.
+        sent: Duration,
+    },
+    /// The socket is gone.
+    Closed {
+        /// Whose.
+        conn: ConnId,
+    },
+}
+
+/// Serves a connection until it ends; returns why it did.
+pub(super) async fn serve(
+    port: &Arc<ClientPort>,
+    stream: TcpStream,
+    address: SocketAddr,
+    speaks: &Speaks,
+    place: Place,
+) -> Ending {
+    let (keep_alive, patience) = {
+        let in_force = port.context.in_force();
+        let settings = &in_force.settings;
+        (settings.tcp_keep_alive, settings.sessionless_timeout)
+    };
+    let options = stream
+        .set_nodelay(true)
+        .and_then(|()| SockRef::from(&stream).set_keepalive(keep_alive));
+    if let Err(e) = options {
+        return Ending::usual(e.to_string());
+    }
+    let deadline = Instant::now() + patience;
+    let greeted = match greet(port, speaks, stream, address, deadline).await {
+        Ok(greeted) => greeted,
+        Err(why) => return why,
+    };
+    let secure = matches!(greeted, Greeted::Tls(_));
+    if !secure {
+        port.context.metrics.plain_connection(address.ip());
+    }
+    let who = Who {
+        address,
+        secure,
+        identities: greeted.identities(),
+        deadline,
+        place: Some(place),
+    };
+    match greeted {
+        Greeted::Plain(stream) => {
+            let (reader, writer) = stream.into_split();
+            converse(port, reader, writer, who).await
+        }
+        Greeted::Tls(accepted) => {
+            let (reader, writer) = tokio::io::split(accepted.stream);
+            converse(port, reader, writer, who).await
+        }
+    }
+}
+
+/// Serves a client within the process as if `identities` were proven, and whatever the throttle of new
+/// connections; returns why it ended.
+pub(super) async fn serve_within(
+    port: &Arc<ClientPort>,
+    stream: DuplexStream,
+    address: SocketAddr,
+    identities: Vec<Id>,
+    deadline: Instant,
+) -> Ending {
+    let who = Who {
+        address,
+        secure: true,
+        identities,
+        deadline,
+        place: None,
+    };
+    let (reader, writer) = tokio::io::split(stream);
+    converse(port, reader, writer, who).await
+}
+
+/// The other end of a connection.
+struct Who {
+    address: SocketAddr,
+    secure: bool,
+    identities: Vec<Id>,
+    /// When its first frame must be there.
+    deadline: Instant,
+    /// What it takes of the limits of a listener; `None`: neither those nor the throttle of new connections are for
+    /// it.
+    place: Option<Place>,
+}
+
+async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    port: &Arc<ClientPort>,
+    reader: R,
+    writer: W,
+    who: Who,
+) -> Ending {
+    let mut frames = Frames::new(port, reader);
+    let first = match first_frame(&mut frames, who.deadline).await {
+        Ok(First::Connect(frame)) => frame,
+        Ok(First::Word(word)) => return answer_word(&mut frames, writer, word, who).await,
+        Err(why) => return why,
+    };
+    let Ok(request) = ConnectRequest::decode(first.payload) else {
+        return Ending::closed("it sent a request before it opened a session");
+    };
+    if let Some(why) = port.turns_away(who.place.as_ref(), &request) {
+        return why;
+    }
+    let metrics = &port.context.metrics;
+    metrics.connection_request.inc();
+    if request.session.is_some() {
+        metrics.connection_revalidate.inc();
+    }
+    let sessions = &port.context.settings.sessions;
+    let timeout_ms = request
+        .timeout_ms
+        .clamp(sessions.timeout_min_ms, sessions.timeout_max_ms);
+    let conn = port.next_conn();
+    let client = Arc::new(Client {
+        outbox: Outbox::counted(OUTBOX_MAX_BYTES, port.context.unread.clone()),
+        throttle: RequestThrottle::new(port.room.clone()),
+        address: who.address,
+        identities: who.identities,
+        session_timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
+        secure: who.secure,
+        stats: ConnStats::new(port.context.clock.wall_ms()),
+        received: Counter::default(),
+        sent: Counter::default(),
+    });
+    port.context.client_opened(conn, client.clone());
+    let why = session(
+        frames,
+        writer,
+        conn,
+        &client,
+        request,
+        first.large,
+        who.place,
+    )
+    .await;
+    port.context.client_closed(conn);
+    // A driver that is gone takes the process with it.
+    if port
+        .to_core
+        .send(ClientMessage::Closed { conn })
+        .await
+        .is_err()
+    {
+        return why.and("shutting down");
+    }
+    why
+}
+
+async fn answer_word<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    frames: &mut Frames<'_, R>,
+    mut writer: W,
+    word: &'static str,
+    who: Who,
+) -> Ending {
+    let context = &frames.port.context;
+    let visit = context.visit();
+    let asker = Asker {
+        address: who.address,
+        mask: mask(frames, word, who.deadline).await,
+    };
+    let answer = four_letter::answer(context, word, asker).await;
+    drop(visit);
+    let written = timeout(ANSWER_MAX, writer.write_all(answer.as_bytes())).await;
+    let written = matches!(written, Ok(Ok(())));
+    // Who sees the end of the connection may count on its place.
+    drop(who.place);
+    // The socket is closed either way; the client has gone when this fails.
+    let ended = written && matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(())));
+    if ended {
+        return Ending::Usual(format!("answered {word}"));
+    }
+    Ending::Usual(format!(
+        "the client closed the connection before the answer to {word}"
+    ))
+}
+
+async fn session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    mut frames: Frames<'_, R>,
+    mut writer: W,
+    conn: ConnId,
+    client: &Arc<Client>,
+    request: ConnectRequest,
+    large: Option<Large>,
+    place: Option<Place>,
+) -> Ending {
+    let port = frames.port;
+    note_received(port, client);
+    if let Err(why) = admit(&mut frames, client, large).await {
+        return why;
+    }
+    client.stats.connect_asked(request.session.is_some());
+    let connect = ClientMessage::Connect {
+        conn,
+        client: client.clone(),
+        request,
+    };
+    if port.to_core.send(connect).await.is_err() {
+        return Ending::usual("shutting down");
+    }
+    let why = tokio::select! {
+        why = read_frames(frames, conn, client) => why,
+        // Whoever ended it has told why.
+        done = client.outbox.drain_to(&mut writer) => Ending::Usual(done.unwrap_or_else(|e| e.to_string())),
+    };
+    // Until the core hears of it, answers may still come.
+    client.outbox.discard(why.to_string());
+    drop(place);
+    // Nothing is left to be done when the peer has gone already. One that does not read may be sent no end of
+    // a TLS connection either.
+    if !matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(()))) {
+        return why.and("reset");
+    }
+    why
+}
+
+/// What follows `stmk`; `None` for other words, and when it does not come.
+async fn mask<R: AsyncRead + Unpin>(
+    frames: &mut Frames<'_, R>,
+    word: &str,
+    deadline: Instant,
+) -> Option<i64> {
+    if word != SET_TRACE_MASK {
+        return None;
+    }
+    loop {
+        if let Some(mask) = frames.after_head() {
+            return Some(i64::from_be_bytes(mask));
+        }
+        timeout_at(deadline, frames.more()).await.ok()?.ok()?;
+    }
+}
+
+enum First {
+    Word(&'static str),
+    Connect(Frame),
+}
+
+async fn first_frame<R: AsyncRead + Unpin>(
+    frames: &mut Frames<'_, R>,
+    deadline: Instant,
+) -> Result<First, Ending> {
+    loop {
+        if let Some(word) = frames.head().and_then(four_letter::known) {
+            return Ok(First::Word(word));
+        }
+        if frames.head() == Some(TELNET_CLOSE.0) {
+            return Ok(First::Word(TELNET_CLOSE.1));
+        }
+        let head = frames.head();
+        let taken = frames.take(0);
+        // What is too long for a request may be none at all.
+        let taken = taken.map_err(|why| head.and_then(other_protocol).unwrap_or(why));
+        if let Some(frame) = taken? {
+            return Ok(First::Connect(frame));
+        }
+        match timeout_at(deadline, frames.more()).await {
+            Ok(read) => read?,
+            Err(_) => {
+                let metrics = &frames.port.context.metrics;
+                metrics.sessionless_expired.inc();
+                metrics.limits.count(Limit::SessionlessTime);
+                let why = "it opened no session in time (nio.sessionlessCnxnTimeout)";
+                return Err(Ending::closed(why));
+            }
+        }
+    }
+}
+
+async fn read_frames<R: AsyncRead + Unpin>(
+    mut frames: Frames<'_, R>,
+    conn: ConnId,
+    client: &Client,
+) -> Ending {
+    let port = frames.port;
+    let limits = &port.context.settings.limits;
+    // The guard on nested fields allows what the server itself may have stored.
+    let field_len_max = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
+    let mut login = Exchange::default();
+    loop {
+        let frame = match frames.next(RequestHeader::LEN).await {
+            Ok(frame) => frame,
+            Err(why) => return why,
+        };
+        let raw = frame.payload.clone();
+        let mut request = match ClientFrame::decode(frame.payload, field_len_max) {
+            Ok(request) => request,
+            Err(e) => return Ending::Closed(format!("cannot read a request: {e}")),
+        };
+        note_received(port, client);
+        let context = &port.context;
+        let mut traced = context
+            .telemetry
+            .traces
+            .choose(|| Traced::new(&request, context.clock.elapsed()));
+        match admit(&mut frames, client, frame.large).await {
+            Ok(Passed::InTime) => {}
+            Ok(Passed::Late) => {
+                request = late(request);
+                if matches!(request, ClientFrame::Throttled { .. }) {
+                    port.context.metrics.throttled_ops.inc();
+                }
+            }
+            Err(why) => return why,
+        }
+        if let Some(traced) = &mut traced {
+            traced.admitted = context.clock.elapsed();
+        }
+        client.stats.asked(&raw, traced);
+        drop(raw);
+        request = login.judge(request, context, client.address.ip()).await;
+        let message = ClientMessage::Frame {
+            conn,
+            frame: request,
+            sent: context.clock.elapsed(),
+        };
+        if port.to_core.send(message).await.is_err() {
+            return Ending::usual("shutting down");
+        }
+    }
+}
+
+fn note_received(port: &ClientPort, client: &Client) {
+    client.received.inc();
+    port.context.metrics.packets_received.inc();
+}

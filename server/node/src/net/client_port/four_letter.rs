@@ -1,0 +1,145 @@
+//! Four-letter words on the client port: monitoring that people have used for fifteen years.
+//!
+//! The answers have the form in which Apache ZooKeeper 3.9 was seen to give them, since scripts read them.
+
+mod lists;
+mod server;
+mod summary;
+
+use std::net::SocketAddr;
+
+use crate::admin::WORDS;
+use crate::context::ServerContext;
+use crate::observability::metrics;
+
+pub(crate) use crate::observability::version::version;
+pub(crate) use lists::by_path;
+pub(crate) use server::{conf_port, directory_sizes, environment};
+
+/// The telnet sequence that stands for an interrupt, and how Apache calls it; where it is allowed, the
+/// connection closes without a word.
+pub(super) const TELNET_CLOSE: ([u8; 4], &str) = ([0xff, 0xf4, 0xff, 0xfd], "telnet close");
+
+/// The word that carries an argument.
+pub(super) const SET_TRACE_MASK: &str = "stmk";
+
+pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
+
+/// The word that the first four bytes are, if any.
+pub(super) fn known(head: [u8; 4]) -> Option<&'static str> {
+    let mut names = WORDS.iter().map(|word| word.name);
+    names.find(|name| name.as_bytes() == head)
+}
+
+/// Who asks, and with what.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Asker {
+    /// Remote address.
+    pub(super) address: SocketAddr,
+    /// What follows `stmk`.
+    pub(super) mask: Option<i64>,
+}
+
+/// The whole answer to a known word.
+pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: Asker) -> String {
+    if !allows(context, word) {
+        return format!("{word} is not executed because it is not in the whitelist.\n");
+    }
+    if !matches!(word, "ruok" | "gtmk" | "stmk" | "envi") {
+        context.refresh().await;
+    }
+    let published = context.published();
+    let read_only = published.status.read_only;
+    let serving = published.status.serving || read_only;
+    let head = first_lines(read_only);
+    match word {
+        word if word == TELNET_CLOSE.1 => String::new(),
+        "ruok" => "imok".into(),
+        "isro" if read_only => "ro".into(),
+        "isro" => if serving { "rw" } else { "null" }.into(),
+        "gtmk" => context.trace_mask().to_string(),
+        "stmk" => {
+            if let Some(mask) = asker.mask {
+                context.set_trace_mask(mask);
+            }
+            context.trace_mask().to_string()
+        }
+        "envi" => environment_text(),
+        "hash" if !serving => NOT_SERVING.into(),
+        _ if !serving => format!("{NOT_SERVING}\n"),
+        "srvr" => format!("{head}{}", summary::summary(context)),
+        "stat" => format!(
+            "{head}Clients:\n{}\n{}",
+            summary::clients(context, asker.address, false),
+            summary::summary(context)
+        ),
+        "cons" => format!("{}\n", summary::clients(context, asker.address, true)),
+        "crst" => {
+            context.reset_connections();
+            "Connection stats reset.\n".into()
+        }
+        "srst" => {
+            context.reset_server();
+            "Server stats reset.\n".into()
+        }
+        "mntr" => mntr(context),
+        "conf" => server::conf(context).await,
+        "dirs" => {
+            let [data, log] = directory_sizes(context).await;
+            format!("datadir_size: {data}\nlogdir_size: {log}\n")
+        }
+        "dump" => lists::dump(context, asker.address).await,
+        "wchs" => lists::watch_summary(context).await,
+        "wchc" => lists::watches_by_session(context).await,
+        "wchp" => lists::watches_by_path(context).await,
+        _ => lists::digests(context).await,
+    }
+}
+
+fn allows(context: &ServerContext, word: &str) -> bool {
+    let in_force = context.in_force();
+    let whitelist = &in_force.settings.four_letter_words;
+    let always = WORDS.iter().any(|known| known.always && known.name == word);
+    always || whitelist.contains(word) || whitelist.contains("*")
+}
+
+fn first_lines(read_only: bool) -> String {
+    let note = if read_only {
+        "READ-ONLY mode; serving only read-only clients\n"
+    } else {
+        ""
+    };
+    format!("Zookeeper version: {}\n{note}", version())
+}
+
+fn environment_text() -> String {
+    let lines = environment()
+        .into_iter()
+        .map(|(key, value)| format!("{key}={value}\n"));
+    format!("Environment:\n{}", lines.collect::<String>())
+}
+
+fn mntr(context: &ServerContext) -> String {
+    let published = context.published();
+    let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
+    let mut out = format!("zk_version\t{}\nzk_server_state\t{mode}\n", version());
+    if let Some(state) = ServerContext::peer_state(&published.status) {
+        out.push_str(&format!("zk_peer_state\t{state}\n"));
+    }
+    out.push_str(&metrics::mntr_lines(context));
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_exact() {
+        assert_eq!(known(*b"ruok"), Some("ruok"));
+        assert_eq!(known(*b"wchp"), Some("wchp"));
+        for other in [*b"RUOK", *b"ruo\n", [0, 0, 0, 45]] {
+            assert_eq!(known(other), None);
+        }
+    }
+}

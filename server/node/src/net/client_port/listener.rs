@@ -1,0 +1,160 @@
+//! Accepts clients, and holds what all their connections share.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tracing::debug;
+use zk_core::ConnId;
+use zk_wire::client::ConnectRequest;
+
+use crate::context::ServerContext;
+use crate::net::client_port::connection::{self, ClientMessage};
+use crate::net::client_port::connection_rate::{ConnectionRate, Wants};
+use crate::net::client_port::ending::Ending;
+use crate::net::client_port::greeting::Speaks;
+use crate::net::client_port::large::LargeSum;
+use crate::net::client_port::places::{Place, Places};
+use crate::net::client_port::request_throttle::Room;
+use crate::net::door::Door;
+use crate::observability::metrics::Limit;
+use crate::observability::repeated::Repeated;
+
+static TOO_MANY: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("too many connections"));
+
+/// What all client connections share, whichever listener they came by.
+#[derive(Debug)]
+pub struct ClientPort {
+    /// Settings, counters, status.
+    pub context: Arc<ServerContext>,
+    /// To the core.
+    pub to_core: mpsc::Sender<ClientMessage>,
+    /// Room for requests under way.
+    pub(super) room: Room,
+    /// Large requests under way.
+    pub(super) large: Arc<LargeSum>,
+    /// How many may ask for a session, and the seed of what is decided at random.
+    rate: Mutex<(ConnectionRate, u64)>,
+    next: AtomicU64,
+    door: Arc<Door>,
+}
+
+impl ClientPort {
+    /// A port that hands requests to `to_core`.
+    #[must_use]
+    pub fn new(context: Arc<ServerContext>, to_core: mpsc::Sender<ClientMessage>) -> Self {
+        let limits = &context.settings.limits;
+        let rate = ConnectionRate::new(&limits.connections, context.clock.elapsed_ms());
+        Self {
+            room: Room::new(limits.outstanding_max, limits.requests.max),
+            large: LargeSum::new(&limits.large_requests),
+            rate: Mutex::new((rate, context.clock.seed())),
+            door: Door::for_clients(context.metrics.limits.clone()),
+            context,
+            to_core,
+            next: AtomicU64::new(1),
+        }
+    }
+
+    /// A connection number that was never used.
+    pub(super) fn next_conn(&self) -> ConnId {
+        ConnId(self.next.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Why a connection that asks for a session may not go on. One within the process takes no place.
+    pub(super) fn turns_away(
+        &self,
+        place: Option<&Place>,
+        request: &ConnectRequest,
+    ) -> Option<Ending> {
+        if !place?.asks_for_session() {
+            return Some(Ending::usual("closed to make room for another connection"));
+        }
+        let may_pass = self.is_within_rate(request);
+        let why = "too many new connections (connection_throttle_tokens)";
+        (!may_pass).then(|| Ending::closed(why))
+    }
+
+    /// Whether the connection throttle lets this one in.
+    fn is_within_rate(&self, request: &ConnectRequest) -> bool {
+        let wants = match request.session {
+            Some(_) => Wants::Renewal,
+            None if self.context.settings.sessions.kinds.local => Wants::Local,
+            None => Wants::Global,
+        };
+        let now_ms = self.context.clock.elapsed_ms();
+        let metrics = &self.context.metrics;
+        let mut rate = self.rate.lock().unwrap_or_else(PoisonError::into_inner);
+        let (rate, seed) = &mut *rate;
+        let admitted = rate.admits(wants, now_ms, chance(seed));
+        metrics
+            .connection_token_deficit
+            .observe(rate.tokens_missing());
+        metrics
+            .connection_drop_millionths
+            .set(rate.refused_per_million());
+        if !admitted {
+            metrics.connection_rejected.inc();
+            metrics.limits.count(Limit::ConnectionRate);
+        }
+        admitted
+    }
+}
+
+/// The next of a row of numbers from 0 to below 1 (SplitMix64).
+#[expect(clippy::cast_precision_loss, reason = "53 bits fit exactly")]
+fn chance(seed: &mut u64) -> f64 {
+    *seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let mut z = *seed;
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    ((z ^ (z >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+}
+
+/// Accepts until the task is ended.
+pub async fn run(port: Arc<ClientPort>, listener: TcpListener, speaks: Speaks) {
+    let places = Arc::new(Places::default());
+    loop {
+        let (stream, address) = port.door.accept(&listener).await;
+        accept(&port, &places, stream, address, speaks.clone()).await;
+    }
+}
+
+async fn accept(
+    port: &Arc<ClientPort>,
+    places: &Arc<Places>,
+    stream: TcpStream,
+    address: SocketAddr,
+    speaks: Speaks,
+) {
+    let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+    let metrics = &port.context.metrics;
+    let place = match places.take(address.ip(), &port.context.in_force().settings) {
+        Ok(place) => place,
+        Err(full) => {
+            metrics.connection_rejected.inc();
+            metrics.limits.count(full.limit);
+            let line = format_args!(
+                "too many connections: connection from {address} refused ({})",
+                full.key
+            );
+            TOO_MANY.warn(Some(address.ip()), line);
+            return;
+        }
+    };
+    let Some((stream, stranger)) = port.door.enter(stream, address.ip()).await else {
+        metrics.connection_rejected.inc();
+        return;
+    };
+    let (port, stranger) = (port.clone(), Arc::new(stranger));
+    let place = place.of_stranger(stranger.clone());
+    tokio::spawn(async move {
+        let served = connection::serve(&port, stream, address, &speaks, place);
+        match stranger.while_kept(served).await {
+            Some(ending) => ending.tell(address),
+            None => debug!("client {address}: closed to make room for another connection"),
+        }
+    });
+}

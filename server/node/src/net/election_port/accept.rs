@@ -1,0 +1,131 @@
+//! Accepts peers and applies the rule of ids.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures::future::join_all;
+use thiserror::Error;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+use tracing::{debug, warn};
+use zk_wire::election::InitialMessage;
+
+use super::{ElectionPort, link};
+use crate::config::BindAddress;
+use crate::net::listen::listen;
+use crate::net::tls::PeerStream;
+
+const BACKLOG: u32 = 128;
+
+/// Between attempts to bind.
+const BIND_PAUSE: Duration = Duration::from_secs(1);
+
+/// The election port cannot be had.
+#[derive(Debug, Error)]
+#[error("election port: {0}")]
+pub struct BindFailed(#[from] std::io::Error);
+
+/// Binds, with `attempts` (`None`: for ever), and accepts until the task is ended. Of several addresses, those
+/// that are to be had are enough.
+///
+/// # Errors
+/// No address is to be had.
+pub async fn run(
+    port: Arc<ElectionPort>,
+    binds: Vec<BindAddress>,
+    attempts: Option<u32>,
+) -> Result<(), BindFailed> {
+    let (port, several) = (&port, binds.len() > 1);
+    let accepting = binds.iter().map(|bind| async move {
+        let ended = accept_at(port, bind, attempts).await;
+        if let (Err(e), true) = (&ended, several) {
+            warn!("{e}; other servers cannot reach this server at that address; electionPortBindRetry=0 tries \
+                   for ever");
+        }
+        ended
+    });
+    let ended = join_all(accepting).await;
+    ended.into_iter().last().unwrap_or(Ok(()))
+}
+
+async fn accept_at(
+    port: &Arc<ElectionPort>,
+    bind: &BindAddress,
+    attempts: Option<u32>,
+) -> Result<(), BindFailed> {
+    let mut failed = 0;
+    let listener = loop {
+        match listen(bind, BACKLOG).await {
+            Ok(listener) => break listener,
+            Err(e) => {
+                failed += 1;
+                if attempts.is_some_and(|max| failed >= max) {
+                    return Err(e.into());
+                }
+                warn!("election port: {e}; trying again");
+                sleep(BIND_PAUSE).await;
+            }
+        }
+    };
+    accept_all(port, listener).await;
+    Ok(())
+}
+
+/// Accepts until the task is ended. Servers introduce themselves at once and need their place no longer.
+pub(super) async fn accept_all(port: &Arc<ElectionPort>, listener: TcpListener) {
+    loop {
+        let (stream, address, place) = port.door.next(&listener).await;
+        let port = port.clone();
+        tokio::spawn(async move {
+            match place.while_kept(introduce(&port, stream)).await {
+                Some(Ok(())) => {}
+                Some(Err(why)) => debug!("election port: {address}: {why}"),
+                None => {
+                    debug!("election port: {address}: closed to make room for another connection")
+                }
+            }
+        });
+    }
+}
+
+async fn introduce(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), String> {
+    port.between_servers(&stream).map_err(|e| e.to_string())?;
+    let mut stream = port.security.accepted(stream).await?;
+    let hello = timeout(port.handshake_timeout, read_hello(&mut stream))
+        .await
+        .map_err(|_| "no initial message in time".to_owned())??;
+    // Before the ids are compared: whoever is dialed back has proved who it is, too.
+    let stream = port.auth.accepted(stream).await?;
+    let sid = hello.sid;
+    if sid == port.sid {
+        return Err("the other server has the same id as this one".into());
+    }
+    let Some(peer_link) = port.greeted(&hello) else {
+        return Err(format!("server {sid} is not a member"));
+    };
+    match sid.cmp(&port.sid) {
+        Ordering::Greater => link::spawn(port, &peer_link, stream),
+        Ordering::Less => {
+            drop(stream);
+            peer_link.ask();
+            port.dial(&peer_link);
+        }
+        Ordering::Equal => {}
+    }
+    Ok(())
+}
+
+/// Reads the initial message and not a byte more, as messages follow it at once.
+async fn read_hello(stream: &mut PeerStream) -> Result<InitialMessage, String> {
+    let mut buf = BytesMut::new();
+    loop {
+        if let Some(hello) = InitialMessage::take(&mut buf).map_err(|e| e.to_string())? {
+            return Ok(hello);
+        }
+        let byte = stream.read_u8().await.map_err(|e| e.to_string())?;
+        buf.extend_from_slice(&[byte]);
+    }
+}

@@ -1,0 +1,190 @@
+//! Where the members are, and what follows from it for this server's ports.
+
+use zk_core::Configs;
+use zk_wire::Sid;
+use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
+
+use crate::config::{self, BindAddress, Mode, Settings, bind};
+use crate::net::election_port::Addresses;
+
+/// Where the members are at the start; `None` without an ensemble.
+#[must_use]
+pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
+    let Mode::Ensemble { sid, membership } = &settings.mode else {
+        return None;
+    };
+    let configs = Configs {
+        committed: membership.clone(),
+        proposed: settings.proposed.clone(),
+    };
+    Some((*sid, with_addresses(settings, configs)))
+}
+
+/// The same configs with the addresses at which their servers are found.
+#[must_use]
+pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
+    match &settings.migration {
+        Some(migration) => migration.addresses(configs),
+        None => configs,
+    }
+}
+
+/// Everybody's place on the election port: of the members in force, and of those to come. `joining` is
+/// the own line of a server that is none of them.
+#[must_use]
+pub fn election_addresses(sid: Sid, configs: &Configs, joining: Option<&ServerSpec>) -> Addresses {
+    let members = |m: &Membership| -> Vec<(Sid, Vec<HostPort>)> {
+        let servers = m.servers.iter();
+        servers
+            .map(|(sid, spec)| (*sid, spec.election_places()))
+            .collect()
+    };
+    let mut all = members(&configs.committed);
+    all.extend(configs.proposed.iter().flat_map(members));
+    let mut addresses = Addresses::default();
+    addresses.others.extend(all);
+    // Its own place changes only with the config in force.
+    let own = configs.committed.servers.get(&sid).or(joining);
+    addresses.own = own.map(ServerSpec::election_places).unwrap_or_default();
+    addresses.others.remove(&sid);
+    addresses
+}
+
+/// Where this server listens for its peers, with the places of one port; `None` when it is no member.
+#[must_use]
+pub fn own_bind(
+    sid: Sid,
+    config: &Membership,
+    listen_all: bool,
+    places: impl Fn(&ServerSpec) -> Vec<HostPort>,
+) -> Option<Vec<BindAddress>> {
+    let own = config.servers.get(&sid)?;
+    Some(bind_of(&places(own), listen_all))
+}
+
+/// The same for a server with these places.
+#[must_use]
+pub fn bind_of(places: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
+    let mut binds = Vec::new();
+    for HostPort { host, port } in places {
+        let at = bind(if listen_all { "" } else { host }, *port);
+        if !binds.contains(&at) {
+            binds.push(at);
+        }
+    }
+    binds
+}
+
+/// Where clients connect, when the members say so; `kept_to` is `clientPortAddress`.
+#[must_use]
+pub fn client_bind(sid: Sid, config: &Membership, kept_to: Option<&str>) -> Option<BindAddress> {
+    let client = config.servers.get(&sid)?.client.as_ref()?;
+    Some(config::client_bind(client, kept_to))
+}
+
+/// Where a leader may be followed: it moves when it commits what was proposed, and whether it did may
+/// not be known here yet.
+#[must_use]
+pub fn quorum_addresses(configs: &Configs, sid: Sid) -> Vec<HostPort> {
+    let proposed = configs.proposed.as_ref();
+    let newer_first = proposed.into_iter().chain([&configs.committed]);
+    let specs = newer_first.filter_map(|config| config.servers.get(&sid));
+    let mut addresses = Vec::new();
+    for address in specs.flat_map(ServerSpec::quorum_places) {
+        if !addresses.contains(&address) {
+            addresses.push(address);
+        }
+    }
+    addresses
+}
+
+/// Where an observer may follow a follower; nowhere if server `sid` is no observer.
+#[must_use]
+pub fn observer_master_addresses(configs: &Configs, sid: Sid, port: u16) -> Vec<HostPort> {
+    let members = &configs.committed;
+    let observes = |spec: &ServerSpec| spec.role == Role::Observer;
+    if !members.servers.get(&sid).is_some_and(observes) {
+        return Vec::new();
+    }
+    let voters = members.servers.values().filter(|spec| !observes(spec));
+    voters.flat_map(|spec| spec.places_of(port)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn those_to_come_can_be_reached_and_the_own_place_waits_for_the_commit() {
+        let parse = |text: &str| Membership::parse(text).unwrap();
+        let configs = Configs {
+            committed: parse("server.1=a:1:2;0.0.0.0:3\nserver.2=b:1:2\nversion=1"),
+            proposed: Some(parse("server.1=a:4:5;h:6\nserver.3=c:1:2\nversion=2")),
+        };
+        let addresses = election_addresses(Sid(1), &configs, None);
+        assert_eq!(addresses.own[0].port, 2);
+        let others: Vec<i64> = addresses.others.keys().map(|sid| sid.0).collect();
+        assert_eq!(others, [2, 3]);
+        let quorum = |sid| -> Vec<String> {
+            let addresses = quorum_addresses(&configs, Sid(sid));
+            addresses.iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(quorum(1), ["a:4", "a:1"]);
+        assert_eq!(
+            (quorum(2), quorum(3)),
+            (vec!["b:1".into()], vec!["c:1".into()])
+        );
+        assert!(quorum(4).is_empty());
+        let client = |kept_to| client_bind(Sid(1), &configs.committed, kept_to);
+        assert_eq!(client(None), Some(BindAddress::All(3)));
+        assert_eq!(client(Some("b")).unwrap().to_string(), "b:3");
+        let observed = Configs {
+            committed: parse("server.1=a:1:2\nserver.2=b:1:2:observer\nserver.3=c:1:2\nversion=1"),
+            proposed: None,
+        };
+        let masters = |sid| -> Vec<String> {
+            let addresses = observer_master_addresses(&observed, Sid(sid), 7);
+            addresses.iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(masters(2), ["a:7", "c:7"]);
+        assert!(masters(1).is_empty(), "followers follow the leader");
+        let bind = |all| own_bind(Sid(1), &configs.committed, all, ServerSpec::quorum_places);
+        assert_eq!(bind(true), Some(vec![BindAddress::All(1)]));
+        assert_eq!(bind(false).unwrap()[0].to_string(), "a:1");
+    }
+
+    #[test]
+    fn every_address_of_a_server_counts() {
+        let text = "server.1=a:1:2|b:1:3\nserver.2=c:1:2|d:1:2:observer\nversion=1";
+        let configs = Configs {
+            committed: Membership::parse(text).unwrap(),
+            proposed: None,
+        };
+        let shown = |places: &[HostPort]| -> Vec<String> {
+            places.iter().map(ToString::to_string).collect()
+        };
+        let election = election_addresses(Sid(1), &configs, None);
+        assert_eq!(shown(&election.own), ["a:2", "b:3"]);
+        assert_eq!(shown(&election.others[&Sid(2)]), ["c:2", "d:2"]);
+        assert_eq!(shown(&quorum_addresses(&configs, Sid(1))), ["a:1", "b:1"]);
+        assert_eq!(
+            shown(&observer_master_addresses(&configs, Sid(2), 9)),
+            ["a:9", "b:9"]
+        );
+        let bound = |all| -> Vec<String> {
+            let binds = bind_of(&election.own, all);
+            binds.iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(
+            (bound(false), bound(true)),
+            (
+                vec!["a:2".into(), "b:3".into()],
+                vec!["*:2".into(), "*:3".into()]
+            )
+        );
+        assert_eq!(
+            bind_of(&quorum_addresses(&configs, Sid(1)), true),
+            [BindAddress::All(1)]
+        );
+    }
+}

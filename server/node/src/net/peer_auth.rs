@@ -1,0 +1,350 @@
+//! How servers prove to each other who they are, right behind the connection (and its TLS): SASL with
+//! DIGEST-MD5 or Kerberos.
+//!
+//! ```text
+//! dialer                                   acceptor
+//!   magic, 0, empty token ------------------->
+//!          <------------------- magic, 0, challenge
+//!   magic, 0, response --------------------->
+//!          <------------------- magic, 1, proof       or magic, -1
+//! ```
+//! Tokens of Kerberos go the same way; there are some more of them, and the first one is not empty.
+//!
+//! Source: `SaslQuorumAuthServer`, `SaslQuorumAuthLearner`, `SaslQuorumServerCallbackHandler` and `QuorumAuth` of
+//! Apache ZooKeeper 3.9.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+use zk_core::sasl::{Client, DigestMd5, Service, Step};
+use zk_core::{Configs, Secret};
+use zk_kerberos::{Answer, Principal, connect};
+use zk_wire::membership::ServerSpec;
+
+use crate::config::{Accepting, Dialing, LearnerKerberos, PeerAuthSettings, ServiceKerberos};
+use crate::context::ServerContext;
+use crate::net::kerberos::{Exchange, Tickets, now, random};
+use crate::net::nonce;
+use crate::net::tls::PeerStream;
+use crate::observability::repeated::Repeated;
+
+/// What begins each packet, and nothing else that servers send.
+const MAGIC: u64 = 0x5f24_3501_3501_edcc;
+
+/// Longest token that is taken.
+const TOKEN_LEN_MAX: usize = zk_kerberos::TOKEN_LEN_MAX;
+
+/// Tokens that a login with Kerberos takes at most.
+const TOKENS_MAX: usize = 5;
+
+/// A peer that is silent in the middle of it is worth no longer than this.
+const DIALOGUE_MAX: Duration = Duration::from_secs(10);
+
+static UNPROVEN: LazyLock<Repeated> =
+    LazyLock::new(|| Repeated::new("connections accepted from servers without SASL"));
+
+static REFUSED: LazyLock<Repeated> =
+    LazyLock::new(|| Repeated::new("Kerberos logins between servers failed"));
+
+/// `status` of a packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Status {
+    InProgress,
+    Success,
+    Error,
+}
+
+/// Whether and how this server proves who it is, and asks others to.
+#[derive(Debug, Clone, Default)]
+pub struct PeerAuth {
+    context: Option<Arc<ServerContext>>,
+    tickets: Arc<Tickets>,
+}
+
+impl PeerAuth {
+    /// By the settings that are in force there when a connection begins. By default nobody proves anything.
+    #[must_use]
+    pub fn new(context: Arc<ServerContext>) -> Self {
+        Self {
+            context: Some(context),
+            tickets: Arc::default(),
+        }
+    }
+
+    fn in_force(&self) -> Option<PeerAuthSettings> {
+        let in_force = self.context.as_ref()?.in_force();
+        in_force.settings.peer_auth.clone()
+    }
+
+    /// The side that made the connection to `host`, as the members have it.
+    ///
+    /// # Errors
+    /// The other side does not take this server's word, or does not prove its own.
+    pub async fn dialed(&self, stream: PeerStream, host: &str) -> Result<PeerStream, String> {
+        let Some(dialing) = self.in_force().and_then(|s| s.dialing) else {
+            return Ok(stream);
+        };
+        let dialogue = async {
+            match dialing {
+                Dialing::DigestMd5(user, password) => prove(&user, &password, stream).await,
+                Dialing::Kerberos(kerberos) => {
+                    show_ticket(&kerberos, &self.tickets, host, stream).await
+                }
+            }
+        };
+        timeout(DIALOGUE_MAX, dialogue)
+            .await
+            .map_err(|_| "SASL: no answer in time".to_owned())?
+    }
+
+    /// The side that accepted it.
+    ///
+    /// # Errors
+    /// The other side must prove who it is, and does not.
+    pub async fn accepted(&self, stream: PeerStream) -> Result<PeerStream, String> {
+        let Some(settings) = self.in_force() else {
+            return Ok(stream);
+        };
+        timeout(DIALOGUE_MAX, verify(self, &settings, stream))
+            .await
+            .map_err(|_| "SASL: no answer in time".to_owned())?
+    }
+
+    fn is_member(&self, principal: &Principal) -> bool {
+        let published = self.context.as_ref().map(|context| context.published());
+        let configs = published.as_ref().and_then(|p| p.status.configs.as_ref());
+        configs.is_some_and(|configs| is_on_a_host_of(configs, principal))
+    }
+}
+
+/// Whether a service is on the host of a member. Users, who have no host, have tickets too, and so have the
+/// servers of other ensembles.
+///
+/// Apache's servers know the hosts that were members when they started, and let nobody in who joins later. Here a
+/// server is known as soon as the config with it is proposed.
+fn is_on_a_host_of(configs: &Configs, principal: &Principal) -> bool {
+    let [_, host] = principal.parts.as_slice() else {
+        return false;
+    };
+    let known = [Some(&configs.committed), configs.proposed.as_ref()];
+    let servers = known.into_iter().flatten().flat_map(|c| c.servers.values());
+    let mut places = servers.flat_map(ServerSpec::election_places);
+    places.any(|place| place.host.eq_ignore_ascii_case(host))
+}
+
+async fn prove(
+    user: &str,
+    password: &Secret,
+    mut stream: PeerStream,
+) -> Result<PeerStream, String> {
+    send(&mut stream, Status::InProgress, b"").await?;
+    let (status, challenge) = receive(&mut stream).await?;
+    if status != Status::InProgress {
+        return Err("SASL: the other server refused the login".into());
+    }
+    let random = nonce::fresh();
+    let client = Client::answer(Service::QUORUM, user, password, &challenge, random)
+        .map_err(|e| e.to_string())?;
+    send(&mut stream, Status::InProgress, &client.token()).await?;
+    match receive(&mut stream).await? {
+        (Status::Success, last) => client.check(&last).map_err(|e| e.to_string())?,
+        _ => return Err("SASL: the other server refused the user name or password".into()),
+    }
+    Ok(stream)
+}
+
+async fn show_ticket(
+    kerberos: &LearnerKerberos,
+    tickets: &Tickets,
+    host: &str,
+    mut stream: PeerStream,
+) -> Result<PeerStream, String> {
+    let ticket = tickets.get(kerberos, host).await.inspect_err(|why| {
+        let line = format!("cannot get a Kerberos ticket for the server on {host}: {why}");
+        REFUSED.warn(None, line);
+    })?;
+    let (mut login, mut token) = connect(&ticket, now(), random(), random());
+    for _ in 0..TOKENS_MAX {
+        send(&mut stream, Status::InProgress, &token).await?;
+        match receive(&mut stream).await? {
+            (Status::InProgress, challenge) => {
+                token = login.answer(&challenge).map_err(|e| e.to_string())?;
+            }
+            (Status::Success, _) if login.is_proven() => return Ok(stream),
+            (Status::Success, _) => {
+                return Err("SASL: the other server did not prove its identity".into());
+            }
+            (Status::Error, _) => {
+                tickets.doubt(kerberos, host);
+                let own = &kerberos.own.principal;
+                let line = format!(
+                    "the server on {host} refused the login of {own}; its log has the reason"
+                );
+                REFUSED.warn(None, &line);
+                return Err(format!("SASL: {line}"));
+            }
+        }
+    }
+    Err("SASL: the login does not end".into())
+}
+
+async fn verify(
+    auth: &PeerAuth,
+    settings: &PeerAuthSettings,
+    mut stream: PeerStream,
+) -> Result<PeerStream, String> {
+    let mut head = [0; 8];
+    stream
+        .read_exact(&mut head)
+        .await
+        .map_err(|e| e.to_string())?;
+    stream.put_back(&head);
+    if u64::from_be_bytes(head) != MAGIC {
+        if settings.required {
+            return Err("SASL: the other server did not log in, which quorum.auth.serverRequireSasl requires".into());
+        }
+        let line = "accepted a connection from a server that did not log in with SASL";
+        UNPROVEN.warn(None, line);
+        return Ok(stream);
+    }
+    let users = match &settings.accepting {
+        Accepting::DigestMd5(users) => users,
+        Accepting::Kerberos(service) => return take_ticket(auth, service, stream).await,
+    };
+    let mut exchange = DigestMd5::new(Service::QUORUM, nonce::fresh());
+    loop {
+        let (_, token) = receive(&mut stream).await?;
+        match exchange.step(&token, users) {
+            Ok(Step::Challenge(challenge)) => {
+                send(&mut stream, Status::InProgress, &challenge).await?;
+            }
+            Ok(Step::Proven { answer, .. }) => {
+                send(&mut stream, Status::Success, &answer).await?;
+                return Ok(stream);
+            }
+            Err(e) => {
+                send(&mut stream, Status::Error, b"").await?;
+                return Err(e.to_string());
+            }
+        }
+    }
+}
+
+async fn take_ticket(
+    auth: &PeerAuth,
+    service: &ServiceKerberos,
+    mut stream: PeerStream,
+) -> Result<PeerStream, String> {
+    let mut exchange = Exchange::default();
+    loop {
+        let (_, token) = receive(&mut stream).await?;
+        let why = match exchange.step(token, service).await {
+            Ok(Answer::Token(answer)) => {
+                send(&mut stream, Status::InProgress, &answer).await?;
+                continue;
+            }
+            Ok(Answer::Proven(principal)) if auth.is_member(&principal) => {
+                send(&mut stream, Status::Success, b"").await?;
+                return Ok(stream);
+            }
+            Ok(Answer::Proven(principal)) => {
+                format!("{principal} is not on the host of any member")
+            }
+            Err(why) => why,
+        };
+        REFUSED.warn(None, format!("refused a connection from a server: {why}"));
+        send(&mut stream, Status::Error, b"").await?;
+        return Err(format!("SASL: {why}"));
+    }
+}
+
+async fn send(stream: &mut PeerStream, status: Status, token: &[u8]) -> Result<(), String> {
+    let status = match status {
+        Status::InProgress => 0,
+        Status::Success => 1,
+        Status::Error => -1,
+    };
+    let mut packet = BytesMut::with_capacity(16 + token.len());
+    packet.put_u64(MAGIC);
+    packet.put_i32(status);
+    packet.put_i32(i32::try_from(token.len()).map_err(|e| e.to_string())?);
+    packet.put_slice(token);
+    let written = async {
+        stream.write_all(&packet).await?;
+        stream.flush().await
+    };
+    written.await.map_err(|e| e.to_string())
+}
+
+async fn receive(stream: &mut PeerStream) -> Result<(Status, Bytes), String> {
+    let failed = |e: std::io::Error| format!("SASL: {e}");
+    let mut head = [0; 16];
+    stream.read_exact(&mut head).await.map_err(failed)?;
+    let mut head = head.as_slice();
+    if head.get_u64() != MAGIC {
+        return Err("SASL: unexpected data".into());
+    }
+    let status = match head.get_i32() {
+        0 => Status::InProgress,
+        1 => Status::Success,
+        _ => Status::Error,
+    };
+    let len = match head.get_i32() {
+        // No token at all.
+        -1 => 0,
+        len => usize::try_from(len).unwrap_or(usize::MAX),
+    };
+    if len > TOKEN_LEN_MAX {
+        return Err("SASL: a token has an invalid length".into());
+    }
+    let mut token = vec![0; len];
+    stream.read_exact(&mut token).await.map_err(failed)?;
+    Ok((status, token.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::membership::Membership;
+
+    use super::*;
+
+    const OLD: &str = "server.1=zk1.lan:2888:3888\nserver.2=zk2.lan:2888:3888|10.0.0.2:2888:3888\n";
+
+    fn known(committed: &str, proposed: Option<&str>, name: &str) -> bool {
+        let config = |text| Membership::parse(text).unwrap();
+        let configs = Configs {
+            committed: config(committed),
+            proposed: proposed.map(config),
+        };
+        is_on_a_host_of(&configs, &name.parse().unwrap())
+    }
+
+    #[test]
+    fn a_server_that_joins_is_known_as_soon_as_the_config_with_it_is_proposed() {
+        let joined = format!("{OLD}server.3=zk3.lan:2888:3888\n");
+        let new_client = "zkquorum/zk3.lan@R";
+        assert!(!known(OLD, None, new_client));
+        assert!(known(OLD, Some(&joined), new_client));
+        assert!(known(&joined, None, new_client));
+        // One that leaves is needed until the config without it is in force.
+        assert!(known(&joined, Some(OLD), new_client));
+        assert!(!known(OLD, None, new_client));
+    }
+
+    #[test]
+    fn only_services_on_the_hosts_of_members_are_known() {
+        for (name, expected) in [
+            ("zkquorum/zk1.lan@R", true),
+            ("zkquorum/ZK2.LAN@R", true),
+            ("zkquorum/10.0.0.2@R", true),
+            ("zkquorum/zk1@R", false),
+            ("zkquorum/zk1.lan/admin@R", false),
+            ("zk1.lan@R", false),
+        ] {
+            assert_eq!(known(OLD, None, name), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! Accepts learners.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tracing::debug;
+use zk_core::{Input, LinkId};
+use zk_wire::quorum::{From, Packet};
+
+use super::{LINK_QUEUE_MAX_BYTES, carry, next_of_link, next_packet, part};
+use crate::config::BindAddress;
+use crate::net::door::Door;
+use crate::net::listen::{between_servers, listen};
+use crate::net::messages::PeerMessage;
+use crate::net::outbox::Outbox;
+use crate::net::peer_auth::PeerAuth;
+use crate::net::tls::{PeerReader, PeerSecurity, PeerWriter};
+use crate::observability::metrics::Summary;
+use crate::observability::repeated::Repeated;
+
+/// Learners at once; an ensemble has far fewer.
+const LINKS_MAX: usize = 512;
+
+/// A learner says who it is as soon as it is connected.
+const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
+
+/// Longest field of what it says then: some numbers.
+const INTRODUCTION_LEN_MAX: usize = 4096;
+
+/// Learners wait in the backlog while a leader settles in.
+const BACKLOG: u32 = 128;
+
+/// Between attempts to bind the quorum port; the core gives up leading by itself when nobody comes.
+pub const QUORUM_BIND_PAUSE: Duration = Duration::from_millis(25);
+
+/// The same for the port of observers, without which a follower goes on.
+pub const OBSERVER_BIND_PAUSE: Duration = Duration::from_secs(2);
+
+/// What every accepted link needs.
+#[derive(Debug, Clone)]
+pub struct LeaderPort {
+    /// What the log calls it.
+    pub name: &'static str,
+    /// Between attempts to bind.
+    pub bind_pause: Duration,
+    /// Where to listen, at each of these.
+    pub bind: Vec<BindAddress>,
+    /// Bound of a packet's field.
+    pub field_len_max: usize,
+    /// Whether and how connections are secured.
+    pub security: PeerSecurity,
+    /// Whether and how learners prove who they are.
+    pub auth: PeerAuth,
+    /// Where they come in.
+    pub door: Arc<Door>,
+    /// How long it takes to close connections.
+    pub closing: Arc<Summary>,
+    /// To the core.
+    pub to_core: mpsc::Sender<PeerMessage>,
+}
+
+/// Opens and closes the port as the core says.
+#[derive(Debug)]
+pub struct LeaderSide {
+    runtime: Handle,
+    port: Arc<LeaderPort>,
+    next: Arc<AtomicU64>,
+    places: Arc<Semaphore>,
+    accepting: Option<JoinHandle<()>>,
+}
+
+impl LeaderSide {
+    /// A port that is closed.
+    #[must_use]
+    pub fn new(runtime: Handle, port: LeaderPort) -> Self {
+        Self {
+            runtime,
+            port: Arc::new(port),
+            next: Arc::new(AtomicU64::new(2)),
+            places: Arc::new(Semaphore::new(LINKS_MAX)),
+            accepting: None,
+        }
+    }
+
+    /// Another port for learners, whose links are numbered with those of this one.
+    #[must_use]
+    pub fn beside(&self, port: LeaderPort) -> Self {
+        Self {
+            next: self.next.clone(),
+            ..Self::new(self.runtime.clone(), port)
+        }
+    }
+
+    /// Listens elsewhere from here on.
+    pub fn set_bind(&mut self, bind: Vec<BindAddress>) {
+        if self.port.bind == bind {
+            return;
+        }
+        self.port = Arc::new(LeaderPort {
+            bind,
+            ..LeaderPort::clone(&self.port)
+        });
+        if let Some(task) = self.accepting.take() {
+            task.abort();
+            self.set_open(true);
+        }
+    }
+
+    /// Opens or closes the listener; links that are there stay.
+    pub fn set_open(&mut self, open: bool) {
+        if let Some(task) = self.accepting.take() {
+            if open && !task.is_finished() {
+                self.accepting = Some(task);
+                return;
+            }
+            task.abort();
+        }
+        if open {
+            let (port, next, places) = (self.port.clone(), self.next.clone(), self.places.clone());
+            self.accepting = Some(self.runtime.spawn(accept_all(port, next, places)));
+        }
+    }
+}
+
+/// Accepts at each address; one that cannot be had holds up no other.
+async fn accept_all(port: Arc<LeaderPort>, next: Arc<AtomicU64>, places: Arc<Semaphore>) {
+    let each = port.bind.iter();
+    join_all(each.map(|bind| accept_at(bind, &port, &next, &places))).await;
+}
+
+async fn accept_at(
+    bind: &BindAddress,
+    port: &Arc<LeaderPort>,
+    next: &Arc<AtomicU64>,
+    places: &Arc<Semaphore>,
+) {
+    let failed = Repeated::new(format!("{}: cannot listen", port.name));
+    let listener = loop {
+        match listen(bind, BACKLOG).await {
+            Ok(listener) => break listener,
+            Err(e) => {
+                failed.warn(None, format_args!("{}: {e}; trying again", port.name));
+                tokio::time::sleep(port.bind_pause).await;
+            }
+        }
+    };
+    debug!("{} open", port.name);
+    loop {
+        let (stream, address, place) = port.door.next(&listener).await;
+        let (port, next, places) = (port.clone(), next.clone(), places.clone());
+        tokio::spawn(async move {
+            let introduced = place.while_kept(introduce(&port, stream, address)).await;
+            drop(place);
+            let learner = match introduced {
+                Some(Ok(learner)) => learner,
+                Some(Err(why)) => return debug!("{}: {address}: {why}", port.name),
+                None => {
+                    return debug!(
+                        "{}: {address}: closed to make room for another connection",
+                        port.name
+                    );
+                }
+            };
+            let Ok(place) = places.try_acquire_owned() else {
+                port.door.count_limit();
+                let line = format_args!(
+                    "{}: {LINKS_MAX} learners are connected, which is the maximum; {address} is refused",
+                    port.name
+                );
+                return port
+                    .door
+                    .refused
+                    .warn(Some(address.ip().to_canonical()), line);
+            };
+            let link = LinkId(next.fetch_add(2, Ordering::Relaxed));
+            let why = serve(&port, link, learner, place).await;
+            debug!("link {} of learner {address} ended: {why}", link.0);
+        });
+    }
+}
+
+/// A learner that has said who it is.
+struct Learner {
+    reader: PeerReader,
+    writer: PeerWriter,
+    /// What it said.
+    first: Packet,
+    /// What was read behind that.
+    buf: BytesMut,
+}
+
+/// Lets a learner prove and say who it is; the core hears of nobody else.
+async fn introduce(
+    port: &LeaderPort,
+    stream: TcpStream,
+    address: SocketAddr,
+) -> Result<Learner, String> {
+    between_servers(&stream).map_err(|e| e.to_string())?;
+    let stream = match port.security.accepted(stream).await {
+        Ok(stream) => port.auth.accepted(stream).await,
+        Err(why) => Err(why),
+    };
+    let stream = stream.inspect_err(|why| {
+        let line = format_args!("{}: connection from a learner refused: {why}", port.name);
+        port.door
+            .refused
+            .warn(Some(address.ip().to_canonical()), line);
+    })?;
+    let (mut reader, writer) = stream.into_split();
+    let mut buf = BytesMut::new();
+    let first = next_packet(&mut reader, &mut buf, From::Learner, INTRODUCTION_LEN_MAX);
+    let first = timeout(INTRODUCTION_MAX, first)
+        .await
+        .map_err(|_| "it did not send its id in time")??;
+    if !matches!(first, Packet::FollowerInfo(_) | Packet::ObserverInfo(_)) {
+        return Err("its first packet is not FOLLOWERINFO or OBSERVERINFO".into());
+    }
+    Ok(Learner {
+        reader,
+        writer,
+        first,
+        buf,
+    })
+}
+
+async fn serve(
+    port: &LeaderPort,
+    link: LinkId,
+    learner: Learner,
+    place: OwnedSemaphorePermit,
+) -> String {
+    let Learner {
+        mut reader,
+        mut writer,
+        first,
+        mut buf,
+    } = learner;
+    let outbox = Arc::new(Outbox::new(LINK_QUEUE_MAX_BYTES));
+    let read = async {
+        let accepted = PeerMessage::LinkAccepted {
+            link,
+            outbox: outbox.clone(),
+        };
+        if port.to_core.send(accepted).await.is_err() {
+            return "shutting down".into();
+        }
+        let mut packet = first;
+        loop {
+            let input = Input::LearnerPacket { link, packet };
+            if port.to_core.send(PeerMessage::Input(input)).await.is_err() {
+                return "shutting down".into();
+            }
+            let of_link = (link, &port.to_core);
+            let next = next_of_link(
+                of_link,
+                &mut reader,
+                &mut buf,
+                From::Learner,
+                port.field_len_max,
+            );
+            packet = match next.await {
+                Ok(packet) => packet,
+                Err(why) => return why,
+            };
+        }
+    };
+    let why = carry(read, outbox.drain_to(&mut writer)).await;
+    tokio::spawn(part(reader, writer, port.closing.clone()));
+    drop(place);
+    if port
+        .to_core
+        .send(PeerMessage::Input(Input::LinkClosed { link }))
+        .await
+        .is_err()
+    {
+        return format!("{why}; shutting down");
+    }
+    why
+}

@@ -1,0 +1,131 @@
+//! The stream that follows a SNAP packet. Both ends tell their core that it moves, so that a large state may take
+//! longer than `initLimit`, while a stream that stalls still times out.
+
+use bytes::{Buf, Bytes, BytesMut};
+use tokio::io::AsyncRead;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use zk_core::{Database, Input, LinkId, RecoveryBuilder};
+use zk_wire::Zxid;
+use zk_wire::jute::Writer;
+use zk_wire::recovery::RecoverySink;
+use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
+
+use super::{BYTES_PAUSE, read_more};
+use crate::net::messages::PeerMessage;
+
+/// Tells the core from time to time that a link carries bytes.
+#[derive(Debug)]
+pub(crate) struct Activity {
+    link: LinkId,
+    to_core: mpsc::Sender<PeerMessage>,
+    reported: Instant,
+}
+
+impl Activity {
+    pub(crate) fn new(link: LinkId, to_core: mpsc::Sender<PeerMessage>) -> Self {
+        Self {
+            link,
+            to_core,
+            reported: Instant::now(),
+        }
+    }
+
+    fn report(&mut self) {
+        let message = PeerMessage::Input(Input::LinkBytes { link: self.link });
+        // If the queue is full, the next piece tries again.
+        if self.reported.elapsed() >= BYTES_PAUSE && self.to_core.try_send(message).is_ok() {
+            self.reported = Instant::now();
+        }
+    }
+}
+
+/// The stream of a state. A piece is asked for only when the learner has read earlier ones.
+pub(crate) fn pieces(
+    state: &Database,
+    mut activity: Activity,
+) -> impl Iterator<Item = Bytes> + use<> {
+    let mut signature = Writer::with_capacity(4 + SNAP_SIGNATURE.len());
+    signature.string(SNAP_SIGNATURE);
+    let all = state.snapshot().chain([signature.into_bytes()]);
+    all.inspect(move |_| activity.report())
+}
+
+/// Reads a stream with its signature and builds the tree as it comes.
+pub(super) async fn receive<R: AsyncRead + Unpin>(
+    reader: &mut R,
+    buf: &mut BytesMut,
+    zxid: Zxid,
+    field_len_max: usize,
+    mut activity: Activity,
+) -> Result<Box<Database>, String> {
+    let mut parser = BodyParser::new(field_len_max);
+    let mut builder = RecoveryBuilder::new();
+    builder.begin(zxid);
+    loop {
+        match parser
+            .next(buf)
+            .map_err(|e| format!("snapshot stream: {e}"))?
+        {
+            Progress::NeedMore => {
+                read_more(reader, buf).await?;
+                activity.report();
+            }
+            Progress::Item(item) => builder.item(item)?,
+            Progress::End => break,
+        }
+    }
+    let len = 4 + SNAP_SIGNATURE.len();
+    while buf.len() < len {
+        read_more(reader, buf).await?;
+    }
+    if buf.get(4..len) != Some(SNAP_SIGNATURE.as_bytes()) {
+        return Err("the snapshot stream does not end with its signature".into());
+    }
+    buf.advance(len);
+    builder.into_database()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One whose next report is due, and the queue of the core.
+    fn activity() -> (Activity, mpsc::Receiver<PeerMessage>) {
+        let (to_core, core) = mpsc::channel(8);
+        let mut activity = Activity::new(LinkId(2), to_core);
+        activity.reported -= BYTES_PAUSE;
+        (activity, core)
+    }
+
+    fn was_reported(core: &mut mpsc::Receiver<PeerMessage>) -> bool {
+        matches!(
+            core.try_recv(),
+            Ok(PeerMessage::Input(Input::LinkBytes { link: LinkId(2) }))
+        )
+    }
+
+    #[tokio::test]
+    async fn both_ends_report_a_stream_that_moves() {
+        let (sending, mut leader) = activity();
+        let stream = pieces(&Database::new(), sending);
+        assert!(!was_reported(&mut leader));
+        let raw: Vec<u8> = stream.flatten().chain(*b"next packet").collect();
+        assert!(was_reported(&mut leader));
+
+        let (receiving, mut learner) = activity();
+        let (mut buf, zxid) = (BytesMut::new(), Zxid::from_u64(7));
+        let database = receive(&mut raw.as_slice(), &mut buf, zxid, 4096, receiving).await;
+        assert_eq!(database.unwrap().last_applied(), zxid);
+        assert_eq!(buf, "next packet");
+        assert!(was_reported(&mut learner));
+    }
+
+    #[tokio::test]
+    async fn a_stream_needs_its_signature() {
+        let mut raw: BytesMut = pieces(&Database::new(), activity().0).flatten().collect();
+        *raw.last_mut().unwrap() = b'!';
+        let read = receive(&mut &b""[..], &mut raw, Zxid::ZERO, 4096, activity().0).await;
+        assert!(read.unwrap_err().contains("signature"));
+    }
+}

@@ -1,0 +1,12 @@
+//! What the server reports about itself: log, audit log, metrics, traces.
+
+pub mod audit;
+pub mod calendar;
+pub mod events;
+pub(crate) mod flow;
+pub mod history;
+pub mod metrics;
+pub mod repeated;
+pub(crate) mod telemetry;
+pub mod traces;
+pub mod version;

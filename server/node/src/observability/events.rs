@@ -1,0 +1,195 @@
+//! What the core reports, logged and counted.
+
+mod election;
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use tracing::{debug, error, info, warn};
+use zk_core::status::{ClientLimit, Phase};
+use zk_core::{HoldEnd, Mono, PeerEvent};
+use zk_wire::election::ServerState;
+
+use crate::observability::metrics::{Limit, Metrics};
+use crate::observability::repeated::Repeated;
+
+static EXPIRED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("sessions expired"));
+
+static NO_ROOM: LazyLock<Repeated> =
+    LazyLock::new(|| Repeated::new("requests refused because a limit was reached"));
+
+static REFUSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("reconfigurations refused"));
+
+/// Logs and counts one event.
+#[expect(clippy::too_many_lines, reason = "one arm per event")]
+pub fn note(metrics: &Metrics, event: &PeerEvent) {
+    match event {
+        PeerEvent::Phase {
+            state,
+            phase,
+            leader,
+        } => {
+            if (*state, *phase) == (ServerState::Looking, Phase::Election) {
+                metrics.looking.inc();
+            }
+            let leader = leader.map_or_else(|| "none".to_owned(), |sid| sid.to_string());
+            info!("{state:?}, {}, leader {leader}", phase.name());
+        }
+        PeerEvent::Elected {
+            leader,
+            took_ms,
+            cause,
+            election,
+        } => {
+            metrics.elections.count(*cause);
+            let took = Duration::from_millis(*took_ms);
+            metrics.election_time.observe_ms(took);
+            metrics.election_duration.observe(took);
+            let votes = election.as_ref().map(|election| {
+                let at = Mono::from_ms(election.since.as_ms().saturating_add(*took_ms));
+                let votes = election::votes(election, at);
+                format!(", round {}: {votes}", election.round.0)
+            });
+            info!(
+                "server {leader} is elected after {took_ms} ms ({}){}",
+                cause.name(),
+                votes.unwrap_or_default()
+            );
+        }
+        PeerEvent::ElectionGoesOn { election, at } => {
+            let looking_ms = at.as_ms().saturating_sub(election.since.as_ms());
+            warn!(
+                "no leader elected for {}, round {}: {}",
+                election::time(looking_ms),
+                election.round.0,
+                election::votes(election, *at)
+            );
+        }
+        PeerEvent::ConfigInForce { version, members } => {
+            info!("config {version:x} is in force: {members}");
+        }
+        PeerEvent::RoleLost { state, why } => warn!("no longer {state:?}: {why}"),
+        PeerEvent::Synchronized { sid, sync } => {
+            if sync.how == "SNAP" {
+                metrics.snap.inc();
+            } else {
+                metrics.diff.inc();
+            }
+            info!(
+                "server {sid} is in sync, by {}",
+                election::synchronized(sync)
+            );
+        }
+        PeerEvent::LocalSessionExpired { session } => {
+            metrics.sessions_expired.inc();
+            EXPIRED.info(None, format_args!("local session {session} expired"));
+        }
+        PeerEvent::WentOn { again, held, .. } => {
+            metrics.held_connections.inc();
+            metrics.held_requests.add(*held);
+            metrics.resubmitted_requests.add(*again);
+        }
+        PeerEvent::HoldEnded { why } => {
+            metrics.holds_ended.count(*why);
+            let limit = match why {
+                HoldEnd::Time => Some(Limit::HoldTime),
+                HoldEnd::Requests => Some(Limit::HoldRequests),
+                HoldEnd::Bytes => Some(Limit::HoldBytes),
+                HoldEnd::Unknowable | HoldEnd::SessionGone => None,
+            };
+            if let Some(limit) = limit {
+                metrics.limits.count(limit);
+            }
+            debug!("closed a suspended client connection: {}", why.reason());
+        }
+        PeerEvent::LimitReached { limit } => {
+            let (limit, what) = match limit {
+                ClientLimit::Replies => (Limit::RepliesBytes, "replies (quorate.replies.bytesMax)"),
+                ClientLimit::Watches => (Limit::WatchesBytes, "watches (quorate.watches.bytesMax)"),
+                ClientLimit::Sessions => (Limit::Sessions, "sessions (quorate.sessions.max)"),
+            };
+            metrics.limits.count(limit);
+            NO_ROOM.info(
+                None,
+                format_args!("the limit of {what} is reached: a client is refused"),
+            );
+        }
+        PeerEvent::Transferred { to } => {
+            metrics.transfers.inc();
+            info!("leadership transferred to server {to}");
+        }
+        PeerEvent::TransferFailed { why } => {
+            metrics.transfers_failed.inc();
+            warn!("leadership transfer failed: {why}; this server stays the leader");
+        }
+        PeerEvent::MayLeave => info!("a quorum follows the new leader without this server"),
+        PeerEvent::Formed => info!(
+            "this server may vote with its empty data directory, to bootstrap the \
+                                    ensemble"
+        ),
+        PeerEvent::FormRefused { why } => warn!(
+            "this server may not vote with its data directory to \
+                                                 bootstrap an ensemble: {why}"
+        ),
+        PeerEvent::TransferRefused { why } => warn!("leadership transfer refused: {why}"),
+        PeerEvent::ReadOnly { serving: true } => {
+            tracing::warn!(
+                "no leader: this server serves reads to clients that accept a read-only server"
+            );
+        }
+        PeerEvent::ReadOnly { serving: false } => tracing::info!("read-only mode ended"),
+        PeerEvent::SessionExpired { session } => {
+            metrics.stale_sessions_expired.inc();
+            metrics.sessions_expired.inc();
+            EXPIRED.info(None, format_args!("session {session} expired"));
+        }
+        PeerEvent::ReconfigRefused { client, why } => {
+            let by = client.parse().ok();
+            REFUSED.info(
+                by,
+                format_args!("reconfiguration by {client} refused: {why}"),
+            );
+        }
+        PeerEvent::DigestMismatch {
+            zxid,
+            expected,
+            found,
+        } => {
+            metrics.digest_mismatches.inc();
+            // Each write is one from here on.
+            if metrics.digest_mismatches.value().is_power_of_two() {
+                error!(
+                    "the data of this server differs from the leader's: after {zxid} the digest of the tree \
+                     is {found:#x}, the leader's is {expected:#x}; asking the leader which servers are right"
+                );
+            }
+        }
+        PeerEvent::Outvoted { sid } => error!(
+            "the data of server {sid} differs from that of a quorum; it serves no clients until a leader has \
+             sent its data. Its old files are kept in version-2/quorate-set-aside.*"
+        ),
+        PeerEvent::NobodyIsRight { digests } => {
+            let digests: Vec<String> = digests
+                .iter()
+                .map(|(sid, digest)| format!("server {sid} {digest:#x}"))
+                .collect();
+            error!(
+                "the servers have different data, and no quorum agrees: {}; start the missing servers, or \
+                 stop the server that is wrong and empty its data directory",
+                digests.join(", ")
+            );
+        }
+        // Measured elsewhere.
+        PeerEvent::SyncsUnderWay { .. }
+        | PeerEvent::WatchesFired { .. }
+        | PeerEvent::Read { .. }
+        | PeerEvent::Wrote { .. }
+        | PeerEvent::NamespaceGone { .. }
+        | PeerEvent::QuotaExceeded { .. }
+        | PeerEvent::ChangesProposed { .. }
+        | PeerEvent::ChangesApplied { .. }
+        | PeerEvent::EnsembleNamed { .. }
+        | PeerEvent::Audited(_) => {}
+        PeerEvent::Applied { zxid, .. } => debug!("applied {zxid}"),
+    }
+}

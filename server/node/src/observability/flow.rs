@@ -1,0 +1,371 @@
+//! Measures what passes between the core and the outside: how long it takes, and how much it is.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use zk_core::status::{EnsembleName, Phase, SyncKind};
+use zk_core::{ClientFrame, ConnId, DiskSeq, Input, PeerEvent};
+use zk_wire::Zxid;
+use zk_wire::client::EventKind;
+use zk_wire::election::ServerState;
+use zk_wire::quorum::Packet;
+use zk_wire::txn::TxnHeader;
+
+use crate::clock::Clock;
+use crate::observability::metrics::{Metrics, Steps, Times};
+
+/// What is remembered for it, by the one thread that has the core.
+#[derive(Debug)]
+pub(crate) struct Flow {
+    clock: Clock,
+    standalone: bool,
+    /// The role, once it serves.
+    serves_as: Option<ServerState>,
+    /// As leader: what was proposed and is not committed, and when. As much as the core has of it.
+    proposed: VecDeque<(Zxid, Duration)>,
+    /// As learner: when it began to be synchronized.
+    sync_began: Option<Duration>,
+    steps: Steps,
+}
+
+fn ms(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+impl Flow {
+    /// Before the first role.
+    pub(crate) fn new(clock: Clock, standalone: bool) -> Self {
+        Self {
+            clock,
+            standalone,
+            serves_as: None,
+            proposed: VecDeque::new(),
+            sync_began: None,
+            steps: Steps::default(),
+        }
+    }
+
+    /// Something comes from another server.
+    pub(crate) fn peer_input(&self, m: &Metrics, input: &Input) {
+        if let Input::LearnerPacket {
+            packet: Packet::Revalidate { .. },
+            ..
+        } = input
+            && self.serves_as == Some(ServerState::Leading)
+        {
+            m.stages.revalidations.inc();
+        }
+        if let Input::LearnerPacket {
+            packet: Packet::Request(_),
+            ..
+        } = input
+        {
+            m.processors.asked.inc();
+        }
+    }
+
+    /// A client asks for a session.
+    pub(crate) fn opened(&mut self, conn: ConnId) {
+        self.steps.opened(conn, self.clock.elapsed());
+    }
+
+    /// A client is gone; gives the answers that were due to it.
+    pub(crate) fn closed(&mut self, conn: ConnId) -> u64 {
+        self.steps.closed(conn)
+    }
+
+    /// So many requests of clients wait for the core.
+    pub(crate) fn waiting(&self, m: &Metrics, count: u64) {
+        m.stages.core_queue.observe(count);
+        if let Some(ServerState::Following | ServerState::Observing) = self.serves_as {
+            m.processors.learner_queue.observe(count);
+        }
+    }
+
+    /// The core is about to take a request, which was sent to it at `sent`.
+    pub(crate) fn request(
+        &mut self,
+        m: &Metrics,
+        conn: ConnId,
+        frame: &ClientFrame,
+        sent: Duration,
+    ) {
+        let times = [sent, self.clock.elapsed()];
+        self.steps.taken(&m.processors, conn, frame, times);
+    }
+
+    /// A request is answered.
+    pub(crate) fn answered(&mut self, m: &Metrics, conn: ConnId, now: Duration) {
+        self.steps.answered(&m.processors, conn, now);
+    }
+
+    /// What came in at `began`, and was decided about at `decided`, is carried out.
+    pub(crate) fn step(&mut self, m: &Metrics, [began, decided]: [Duration; 2]) {
+        let done = self.clock.elapsed();
+        let at = Times {
+            began,
+            decided,
+            done,
+        };
+        self.steps.ended(&m.processors, at);
+    }
+
+    /// All that had come in is carried out.
+    pub(crate) fn turn(&mut self, m: &Metrics) {
+        self.steps.turned(&m.processors, self.clock.elapsed());
+    }
+
+    /// When this server begins to tell an observer of a commit; `None`: it sends something else, or leads.
+    pub(crate) fn passing_on(&self, packet: &Packet) -> Option<Duration> {
+        let is_commit = matches!(
+            packet,
+            Packet::Inform { .. } | Packet::InformAndActivate { .. }
+        );
+        let passes_on = is_commit && self.serves_as == Some(ServerState::Following);
+        passes_on.then(|| self.clock.elapsed())
+    }
+
+    /// What [`Flow::passing_on`] was asked about is sent.
+    pub(crate) fn passed_on(&mut self, began: Option<Duration>) {
+        if let Some(began) = began {
+            let took = self.clock.elapsed().saturating_sub(began);
+            self.steps.passed_on(took);
+        }
+    }
+
+    /// A transaction is handed to the storage thread.
+    pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8]) {
+        let proposed_ms = TxnHeader::time_of(raw);
+        let now = self.clock.elapsed();
+        self.steps.logged(&m.processors, seq, now, proposed_ms);
+        if self.serves_as == Some(ServerState::Leading) {
+            self.steps.proposed(TxnHeader::ends_session(raw));
+        }
+    }
+
+    /// The disk has done everything up to `through`, which voters acknowledge.
+    pub(crate) fn durable(&mut self, m: &Metrics, through: DiskSeq) {
+        let votes = matches!(
+            self.serves_as,
+            Some(ServerState::Leading | ServerState::Following)
+        );
+        let wall_ms = (votes && !self.standalone).then(|| self.clock.wall_ms());
+        let now = self.clock.elapsed();
+        self.steps.durable(&m.processors, through, now, wall_ms);
+    }
+
+    /// A transaction goes to the log.
+    pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8]) {
+        match self.serves_as {
+            Some(ServerState::Leading) => {
+                self.proposed.push_back((zxid, self.clock.elapsed()));
+                if !self.standalone {
+                    m.stages.proposals.inc();
+                }
+            }
+            Some(ServerState::Following) => {
+                m.stages.learner_proposals.inc();
+                if let Some(age) = TxnHeader::time_of(raw).and_then(|at| self.age(at)) {
+                    m.stages.proposal_latency.observe_ms(age);
+                }
+            }
+            Some(ServerState::Observing | ServerState::Looking) | None => {}
+        }
+    }
+
+    /// The age of what the leader's clock stamped; `None` where that is ahead of this server's.
+    fn age(&self, wall_ms: i64) -> Option<Duration> {
+        let age = self.clock.wall_ms().checked_sub(wall_ms)?;
+        u64::try_from(age).ok().map(Duration::from_millis)
+    }
+
+    /// The core reports something.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the others are not measured"
+    )]
+    pub(crate) fn event(&mut self, m: &Metrics, event: &PeerEvent) {
+        match event {
+            PeerEvent::Phase { state, phase, .. } => self.phase(m, *state, *phase),
+            PeerEvent::RoleLost { .. } => self.stops_serving(m),
+            PeerEvent::Applied {
+                zxid,
+                proposed_ms: Some(proposed_ms),
+                asked_here,
+                ..
+            } => self.applied(m, *zxid, *proposed_ms, *asked_here),
+            PeerEvent::SyncsUnderWay { kind, count } => match kind {
+                SyncKind::Snap => m.stages.inflight_snap.observe(*count),
+                SyncKind::Diff => m.stages.inflight_diff.observe(*count),
+            },
+            PeerEvent::WatchesFired { kind, count } => {
+                let reported = match kind {
+                    EventKind::NodeCreated => &m.stages.node_created,
+                    EventKind::NodeDeleted => &m.stages.node_deleted,
+                    EventKind::NodeDataChanged => &m.stages.node_changed,
+                    EventKind::NodeChildrenChanged => &m.stages.node_children,
+                };
+                reported.observe(*count);
+            }
+            PeerEvent::ChangesProposed { count } => m.processors.changes_proposed.add(*count),
+            PeerEvent::ChangesApplied { count } => m.processors.changes_applied.add(*count),
+            PeerEvent::EnsembleNamed { name } => match name {
+                EnsembleName::Known => m.ensemble_known.inc(),
+                EnsembleName::Other => m.ensemble_other.inc(),
+                EnsembleName::Unchecked => m.ensemble_unchecked.inc(),
+            },
+            _ => {}
+        }
+    }
+
+    fn stops_serving(&mut self, m: &Metrics) {
+        self.serves_as = None;
+        self.proposed.clear();
+        self.sync_began = None;
+        m.leaderless.begin(self.clock.elapsed_ms());
+    }
+
+    fn phase(&mut self, m: &Metrics, state: ServerState, phase: Phase) {
+        match phase {
+            Phase::Election => self.stops_serving(m),
+            Phase::Discovery => {}
+            Phase::Synchronization => self.sync_began = Some(self.clock.elapsed()),
+            Phase::Broadcast => self.serves(m, state),
+        }
+    }
+
+    fn serves(&mut self, m: &Metrics, state: ServerState) {
+        self.serves_as = Some(state);
+        let now = self.clock.elapsed();
+        if let Some(missed_ms) = m.leaderless.end(ms(now)) {
+            m.stages.unavailable.observe(missed_ms);
+            if state == ServerState::Leading {
+                m.stages.leader_unavailable.observe(missed_ms);
+            }
+        }
+        let Some(began) = self.sync_began.take() else {
+            return;
+        };
+        let took = now.saturating_sub(began);
+        match state {
+            ServerState::Following => m.stages.follower_sync.observe_ms(took),
+            ServerState::Observing => m.stages.observer_sync.observe_ms(took),
+            ServerState::Leading | ServerState::Looking => {}
+        }
+    }
+
+    fn applied(&mut self, m: &Metrics, zxid: Zxid, proposed_ms: i64, asked_here: bool) {
+        self.steps.applied();
+        let Some(role) = self.serves_as else { return };
+        if !self.standalone {
+            m.processors.commits.inc();
+        }
+        let age = self.age(proposed_ms);
+        if let Some(age) = age {
+            m.stages.propagation_latency.observe_ms(age);
+            m.propagation_duration.observe(age);
+        }
+        // A commit is applied in the step in which it is known.
+        if asked_here {
+            m.stages.local_write_committed.observe(0);
+        } else {
+            m.stages.server_write_committed.observe(0);
+        }
+        if role != ServerState::Leading {
+            m.stages.learner_commits.inc();
+            if let Some(age) = age {
+                m.stages.commit_propagation_latency.observe_ms(age);
+            }
+            return;
+        }
+        if !self.standalone {
+            m.stages.commits.inc();
+        }
+        while let Some((at, since)) = self.proposed.front().copied()
+            && at <= zxid
+        {
+            self.proposed.pop_front();
+            if at == zxid {
+                let took = self.clock.elapsed().saturating_sub(since);
+                m.stages.quorum_ack_latency.observe_ms(took);
+                m.commit_duration.observe(took);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Epoch;
+
+    use super::*;
+
+    fn phase(state: ServerState, phase: Phase) -> PeerEvent {
+        PeerEvent::Phase {
+            state,
+            phase,
+            leader: None,
+        }
+    }
+
+    fn applied(counter: u32, proposed_ms: Option<i64>) -> PeerEvent {
+        PeerEvent::Applied {
+            zxid: Zxid::new(Epoch(1), counter),
+            digest: 0,
+            proposed_ms,
+            asked_here: counter == 1,
+        }
+    }
+
+    #[test]
+    fn a_leader_measures_from_proposal_to_commit() {
+        let (m, clock) = (Metrics::default(), Clock::start());
+        let mut flow = Flow::new(clock, false);
+        flow.event(&m, &phase(ServerState::Looking, Phase::Election));
+        flow.event(&m, &applied(0, None));
+        flow.event(&m, &phase(ServerState::Leading, Phase::Broadcast));
+        assert_eq!(m.stages.leader_unavailable.count(), 1);
+        for counter in [1, 2] {
+            flow.logged(&m, Zxid::new(Epoch(1), counter), &[]);
+            flow.event(&m, &applied(counter, Some(clock.wall_ms())));
+        }
+        assert_eq!(m.stages.proposals.value(), 2);
+        assert_eq!(m.stages.commits.value(), 2);
+        assert_eq!(m.stages.quorum_ack_latency.count(), 2);
+        assert_eq!(m.commit_duration.buckets().count, 2);
+        assert_eq!(m.propagation_duration.buckets().count, 2);
+        assert_eq!(m.stages.local_write_committed.count(), 1);
+        assert_eq!(m.stages.server_write_committed.count(), 1);
+        flow.logged(&m, Zxid::new(Epoch(1), 3), &[]);
+        let why = String::new();
+        let state = ServerState::Leading;
+        flow.event(&m, &PeerEvent::RoleLost { state, why });
+        assert!(flow.proposed.is_empty());
+        flow.event(&m, &applied(3, Some(0)));
+        assert_eq!(m.stages.commits.value(), 2, "it does not lead any more");
+    }
+
+    #[test]
+    fn a_follower_measures_what_it_hears() {
+        let (m, clock) = (Metrics::default(), Clock::start());
+        let mut flow = Flow::new(clock, false);
+        flow.event(&m, &phase(ServerState::Looking, Phase::Election));
+        flow.event(&m, &phase(ServerState::Following, Phase::Synchronization));
+        flow.event(&m, &phase(ServerState::Following, Phase::Broadcast));
+        assert_eq!(m.stages.follower_sync.count(), 1);
+        assert_eq!(m.stages.unavailable.count(), 1);
+        assert_eq!(m.stages.leader_unavailable.count(), 0);
+        let mut raw = vec![0; 32];
+        raw[20..28].copy_from_slice(&(clock.wall_ms() - 5000).to_be_bytes());
+        flow.logged(&m, Zxid::new(Epoch(1), 1), &raw);
+        assert_eq!(m.stages.learner_proposals.value(), 1);
+        assert!(m.stages.proposal_latency.min() >= 5000);
+        flow.event(&m, &applied(1, Some(clock.wall_ms() + 60_000)));
+        assert_eq!(m.stages.learner_commits.value(), 1);
+        assert_eq!(
+            m.stages.propagation_latency.count(),
+            0,
+            "a clock that is behind the leader's measures nothing"
+        );
+    }
+}

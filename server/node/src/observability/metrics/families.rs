@@ -1,0 +1,98 @@
+//! Metrics of Apache's server that cannot move here, since what they measure is not there.
+//!
+//! They are shown without observations, so that dashboards and alerts that name them find them, as with a Java
+//! server at rest. Source: `ServerMetrics` of Apache ZooKeeper 3.9.5 and who calls it.
+
+use super::samples::{Detail, Sample};
+
+/// How such a metric is shown.
+#[derive(Debug, Clone, Copy)]
+enum Shape {
+    Counter,
+    Summary(Detail),
+}
+
+/// A metric without meaning.
+#[derive(Debug)]
+pub struct Idle {
+    /// Apache's name.
+    pub name: &'static str,
+    shape: Shape,
+    /// Why it cannot move.
+    pub why: &'static str,
+}
+
+impl Idle {
+    pub(super) fn sample(&self) -> Sample<'static> {
+        match self.shape {
+            Shape::Counter => Sample::Zero(self.name),
+            Shape::Summary(detail) => Sample::Summary(self.name, detail, None),
+        }
+    }
+}
+
+const fn idle(shape: Shape, name: &'static str, why: &'static str) -> Idle {
+    Idle { name, shape, why }
+}
+
+const COUNTER: Shape = Shape::Counter;
+const BASIC: Shape = Shape::Summary(Detail::Basic);
+const ADVANCED: Shape = Shape::Summary(Detail::Advanced);
+
+const WATCHES: &str = "a connection's watches are removed with the connection";
+const CACHES: &str = "replies are not cached";
+const FORWARDED: &str = "requests of learners do not wait in a queue of the leader's own clients";
+const POOL: &str = "there is no thread pool to wait for";
+
+/// All of them, as docs/monitoring.md has them.
+#[rustfmt::skip]
+pub const WITHOUT_MEANING: &[Idle] = &[
+    idle(COUNTER, "add_dead_watcher_stall_time", WATCHES),
+    idle(COUNTER, "cnxn_closed_without_zk_server_running", "a connection is accepted before the server checks whether there is a leader"),
+    idle(BASIC, "concurrent_request_processing_in_commit_processor", POOL),
+    idle(ADVANCED, "dead_watchers_cleaner_latency", WATCHES),
+    idle(COUNTER, "dead_watchers_cleared", WATCHES),
+    idle(COUNTER, "dead_watchers_queued", WATCHES),
+    idle(ADVANCED, "jvm_pause_time_ms", "there is no Java virtual machine"),
+    idle(BASIC, "netty_queued_buffer_capacity", "Netty is not used"),
+    idle(ADVANCED, "om_proposal_process_time_ms", "an observer master sends its observers commits only"),
+    idle(COUNTER, "quit_leading_due_to_disloyal_voter", "`initLimit` limits the wait for voters"),
+    idle(COUNTER, "requests_not_forwarded_to_commit_processor", FORWARDED),
+    idle(COUNTER, "response_packet_cache_hits", CACHES),
+    idle(COUNTER, "response_packet_cache_misses", CACHES),
+    idle(COUNTER, "response_packet_get_children_cache_hits", CACHES),
+    idle(COUNTER, "response_packet_get_children_cache_misses", CACHES),
+    idle(COUNTER, "skip_learner_request_to_next_processor_count", FORWARDED),
+    idle(BASIC, "time_waiting_empty_pool_in_commit_processor_read_ms", POOL),
+    idle(COUNTER, "unrecoverable_error_count", "a server with such an error stops at once"),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The page that lists them.
+    const PAGE: &str = include_str!("../../../../../docs/monitoring.md");
+
+    #[test]
+    fn the_page_lists_the_same() {
+        let (_, part) = PAGE.split_once("## Metrics without meaning").unwrap();
+        let part = part.split("\n## ").next().unwrap_or_default();
+        let rows = part.lines().filter(|line| line.starts_with("| `"));
+        let row = |idle: &Idle| format!("| `{}` | {} |", idle.name, idle.why);
+        let expected: Vec<String> = WITHOUT_MEANING.iter().map(row).collect();
+        assert_eq!(rows.collect::<Vec<_>>(), expected);
+    }
+
+    /// What rules and dashboards may ask for.
+    const ASKED: &str = include_str!("../../../../../e2e/monitoring/metrics.txt");
+
+    #[test]
+    fn our_rules_and_dashboards_ask_for_none() {
+        let asked: Vec<&str> = ASKED.split_whitespace().collect();
+        assert!(asked.contains(&"digest_mismatches_count"));
+        for idle in WITHOUT_MEANING {
+            assert!(!asked.contains(&idle.name), "{}", idle.name);
+        }
+    }
+}
