@@ -40,6 +40,10 @@ unit filter="":
     {{ test }} --lib --bins --test it --test pinned {{ filter }}
     {{ test }} --doc {{ filter }}
 
+# Build and test one crate alone, named by its folder: just t core election
+t crate filter="":
+    cargo test --tests --manifest-path "$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)" {{ filter }}
+
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
 sim seeds="1000":
     cargo build --profile sim -p zk-sim
@@ -71,6 +75,10 @@ failpoints: && binaries
 # Build quorate-e2e, the tool for tests with clusters, clients and faults.
 harness:
     {{ build }} --bin quorate-e2e --bin quorate-e2e-client
+
+# Run quorate-e2e with the current binaries: just lab transfers --alone
+lab *args: binaries harness plugin
+    {{ e2e }} {{ args }}
 
 # Build the plugin of kubectl; put it on your PATH.
 plugin:

@@ -3,14 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
+use quorate_admin::BackupPage;
+pub(crate) use quorate_crd::fixtures::{backup, ensemble, from_backup, issuer, listener, tls};
+use quorate_crd::{Bootstrap, ClientTlsMode, FromEnsemble, ObserverZone, Observers, PeerTlsMode};
 
-use crate::crd::{
-    Backup, Bootstrap, ClientTls, ClientTlsMode, Formation, FromBackup, FromEnsemble, IssuerRef,
-    Listener, ListenerServers, ListenerTls, ListenerType, ObserverZone, Observers, PeerTls,
-    PeerTlsMode, Spread, Storage, Tls, Voters, ZkEnsemble, ZkEnsembleSpec, ZkEnsembleStatus,
-};
 use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::{self, Servers};
 use crate::ensemble::certificates::IssuingRules;
@@ -21,8 +18,8 @@ use crate::ensemble::observers::ObserverGroup;
 use crate::ensemble::retained::Origin;
 use crate::ensemble::validate::{Defaults, ValidatedEnsemble, validate};
 use crate::members::{
-    BackupReport, ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole,
-    ReportedSettings, RootKey,
+    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, ReportedSettings,
+    RootKey,
 };
 
 /// The present of all tests; everything in the fixtures is an hour older.
@@ -44,51 +41,6 @@ pub(crate) fn defaults() -> Defaults {
     }
 }
 
-/// An ensemble as the API server returns it.
-pub(crate) fn ensemble(replicas: i32) -> ZkEnsemble {
-    ZkEnsemble {
-        metadata: ObjectMeta {
-            name: Some("demo".to_owned()),
-            namespace: Some("default".to_owned()),
-            uid: Some("uid-of-demo".to_owned()),
-            generation: Some(1),
-            ..ObjectMeta::default()
-        },
-        spec: ZkEnsembleSpec {
-            image: None,
-            suspend: false,
-            voters: Voters {
-                replicas,
-                storage: Storage {
-                    size: "1Gi".to_owned(),
-                    storage_class_name: None,
-                },
-                resources: None,
-                spread: Spread::Preferred,
-                replace_unavailable_after: None,
-                template: None,
-            },
-            observers: None,
-            tls: None,
-            listeners: Vec::new(),
-            volumes: None,
-            backup: None,
-            bootstrap: None,
-            migration: None,
-            updates: None,
-            network_policy: None,
-            config: std::collections::BTreeMap::new(),
-        },
-        status: Some(ZkEnsembleStatus {
-            formation: Some(Formation {
-                voters: u8::try_from(replicas).unwrap_or(0),
-                complete: true,
-            }),
-            ..ZkEnsembleStatus::default()
-        }),
-    }
-}
-
 pub(crate) fn valid(replicas: i32) -> ValidatedEnsemble {
     validate(&ensemble(replicas), &defaults()).unwrap().unwrap()
 }
@@ -98,38 +50,6 @@ pub(crate) fn valid_with_tls(secret_name: Option<&str>) -> ValidatedEnsemble {
     let mut object = ensemble(3);
     object.spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Require, secret_name));
     validate(&object, &defaults()).unwrap().unwrap()
-}
-
-/// TLS as a person writes it.
-pub(crate) fn tls(client: ClientTlsMode, peer: PeerTlsMode, secret_name: Option<&str>) -> Tls {
-    Tls {
-        client: ClientTls { mode: client },
-        peer: PeerTls { mode: peer },
-        secret_name: secret_name.map(str::to_owned),
-        issuer_ref: None,
-    }
-}
-
-/// An issuer of the cluster.
-pub(crate) fn issuer() -> IssuerRef {
-    IssuerRef {
-        name: "corp".to_owned(),
-        kind: "ClusterIssuer".to_owned(),
-        group: "cert-manager.io".to_owned(),
-    }
-}
-
-/// A listener within the cluster.
-pub(crate) fn listener() -> Listener {
-    Listener {
-        name: "edge".to_owned(),
-        kind: ListenerType::ClusterIP,
-        servers: ListenerServers::Voters,
-        tls: ListenerTls::Allow,
-        annotations: BTreeMap::new(),
-        source_ranges: Vec::new(),
-        host_names: Vec::new(),
-    }
 }
 
 /// The same with so many observers in the zones a, b and c.
@@ -147,28 +67,6 @@ pub(crate) fn valid_with_observers(replicas: i32) -> ValidatedEnsemble {
         storage: None,
     });
     validate(&object, &defaults()).unwrap().unwrap()
-}
-
-/// A backup as a person writes it.
-pub(crate) fn backup() -> Backup {
-    Backup {
-        url: Some("s3://backups/demo".to_owned()),
-        volume: None,
-        credentials_secret_name: Some("demo-quorate-backup".to_owned()),
-        service_account_name: None,
-        encryption_key_secret_name: None,
-        keep_for: "14d".to_owned(),
-        snapshot_every: "24h".to_owned(),
-    }
-}
-
-/// What an ensemble begins with, as a person writes it.
-pub(crate) fn from_backup() -> FromBackup {
-    FromBackup {
-        url: Some("s3://backups/old".to_owned()),
-        credentials_secret_name: Some("old-quorate-backup".to_owned()),
-        ..FromBackup::default()
-    }
 }
 
 /// Three voters with a backup.
@@ -274,13 +172,14 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
         }),
         pod: Some(pod),
         end: None,
-        report: Some(BackupReport {
+        report: Some(BackupPage {
             archived_at: Some(seconds_ago(20)),
             archived_zxid: Some("0x100000005".to_owned()),
             behind_seconds: 0,
             snapshot_at: Some(seconds_ago(3000)),
             proven_at: Some(seconds_ago(2900)),
             error: None,
+            ..BackupPage::default()
         }),
     }
 }

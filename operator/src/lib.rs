@@ -1,6 +1,5 @@
 //! The Quorate operator: keeps `ZkEnsemble` objects and the ensembles that they describe in step.
 //!
-//! - `crd`: the API, from which the CRD is generated;
 //! - `ensemble`: one reconcile as a pipeline of stages, a file each, the middle ones pure;
 //! - `members`: how servers are asked for their role, and to change the members;
 //! - `key`: what the operator shows to the servers follows from it;
@@ -18,7 +17,6 @@
 
 pub mod call_limit;
 mod calls;
-pub mod crd;
 pub mod ensemble;
 #[cfg(any(test, feature = "failpoints"))]
 pub mod failpoints;

@@ -5,10 +5,9 @@
 //! base, where there is no resolver, and an address from the API server is fresher than DNS.
 //! A server that does not answer is an observation like any other and never an error.
 
-mod backup;
 mod credential;
 /// One HTTP exchange.
-pub mod http;
+mod http;
 mod old;
 mod report;
 
@@ -18,21 +17,18 @@ use std::time::{Duration, Instant};
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use quorate_admin::{ADMIN_PORT, BACKUP_PORT, BackupPage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use self::http::{Question, exchange};
 
-pub use backup::{BACKUP_PORT, BackupReport};
 pub use credential::{Credential, KEY_LEN, RootKey};
 pub use old::OldReport;
 pub use report::{
     ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration,
     ReportedRefusal, ReportedRole, ReportedSettings,
 };
-
-/// Admin port of every server: probes, metrics and status.
-pub const ADMIN_PORT: u16 = 8080;
 
 /// How long one server may take to tell its status: far above a round trip, below the interval of
 /// reconciling.
@@ -57,12 +53,9 @@ pub enum Silence {
     /// No connection.
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
-    /// The connection broke, or what came was not HTTP.
-    #[error("HTTP exchange failed: {0}")]
-    Http(#[source] hyper::Error),
-    /// The body was cut or too long.
-    #[error("cannot read the answer: {0}")]
-    Body(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The exchange broke off.
+    #[error(transparent)]
+    Exchange(#[from] quorate_admin::http::ExchangeError),
     /// An answer other than 200.
     #[error("answered {0}")]
     Status(StatusCode),
@@ -145,7 +138,7 @@ pub trait Members: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Undone>> + Send;
 
     /// Asks the agent in the pod at `ip` how the backup is.
-    fn ask_backup(&self, ip: IpAddr) -> impl Future<Output = Result<BackupReport, Silence>> + Send;
+    fn ask_backup(&self, ip: IpAddr) -> impl Future<Output = Result<BackupPage, Silence>> + Send;
 
     /// Asks a server of an ensemble that is being migrated, at its client port.
     fn ask_old(
@@ -189,7 +182,7 @@ impl Members for HttpMembers {
         deed(at, beginning.path(), credential, Bytes::new(), FORM_WITHIN).await
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
+    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
         reported(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
     }
 
@@ -368,10 +361,7 @@ mod tests {
     async fn unusable_answers_are_silences() {
         let (_, cut) =
             answering("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{", report_of).await;
-        assert!(
-            matches!(cut, Err(Silence::Body(_) | Silence::Http(_))),
-            "{cut:?}"
-        );
+        assert!(matches!(cut, Err(Silence::Exchange(_))), "{cut:?}");
         let refused = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
         let (_, refused) = answering(refused, report_of).await;
         assert!(matches!(refused, Err(Silence::Status(_))), "{refused:?}");

@@ -11,10 +11,10 @@ use prometheus::{
     Encoder, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry,
     TextEncoder,
 };
+use quorate_crd::{Operation, ZkEnsemble, ZkEnsembleStatus, operation_type};
 
 use self::ensembles::Ensembles;
 pub(crate) use self::ensembles::View;
-use crate::crd::{Operation, ZkEnsemble, ZkEnsembleStatus, operation_type};
 use crate::ensemble::error::ReconcileError;
 
 /// Counters and the registry that they are read from.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use kube::core::cel::{VapEvaluator, VapExpression};
+use quorate_crd::{ClientTlsMode, PeerTlsMode, Template, ZkEnsemble};
 use serde_json::{Value, json};
 
-use crate::crd::{ClientTlsMode, PeerTlsMode, Template, ZkEnsemble};
 use crate::fixtures::{ensemble, tls};
 
 /// One rule: where it holds, the resource with the names that it is for, and the verbs.

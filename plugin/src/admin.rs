@@ -7,7 +7,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::HOST;
 use hyper::{Method, Request, StatusCode};
-use quorate_operator::members::{ADMIN_PORT, BACKUP_PORT, BackupReport, http};
+use quorate_admin::{ADMIN_PORT, BACKUP_PORT, BackupPage, http};
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -111,11 +111,7 @@ fn read_transfer(status: StatusCode, body: &[u8]) -> Result<u8, String> {
 ///
 /// # Errors
 /// When it refuses, with its reason, or does not answer.
-pub async fn backup(
-    cluster: &Cluster,
-    namespace: &str,
-    pod: &str,
-) -> Result<BackupReport, Failure> {
+pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<BackupPage, Failure> {
     let mut forwarded = forward::connect(&cluster.client, namespace, pod, BACKUP_PORT).await?;
     let silent = |why| Failure::Silent {
         pod: pod.to_owned(),
@@ -133,9 +129,9 @@ pub async fn backup(
 }
 
 /// An answer with an error is one, too, if it says how far the backup is.
-fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupReport, String> {
-    let report: Option<BackupReport> = serde_json::from_slice(body).ok();
-    let is_reported = |report: &BackupReport| status == StatusCode::OK || report.error.is_some();
+fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupPage, String> {
+    let report: Option<BackupPage> = serde_json::from_slice(body).ok();
+    let is_reported = |report: &BackupPage| status == StatusCode::OK || report.error.is_some();
     let words = || clean(String::from_utf8_lossy(body).trim());
     report
         .filter(is_reported)

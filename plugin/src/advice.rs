@@ -1,6 +1,6 @@
 //! What to do next when something is wrong. Pure.
 
-use quorate_operator::crd::condition_type;
+use quorate_crd::condition_type;
 
 use crate::operators;
 use crate::view::{Member, Role, View};

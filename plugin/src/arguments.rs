@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use k8s_openapi::jiff::Timestamp;
-use quorate_operator::crd::MigrationStage;
+use quorate_crd::MigrationStage;
 
 /// Longest wait, seconds: a day.
 const WAIT_MAX_S: u64 = 24 * 60 * 60;

@@ -2,8 +2,8 @@
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use quorate_operator::crd::{Backup as Wanted, ZkEnsemble};
-use quorate_operator::members::BackupReport;
+use quorate_admin::BackupPage;
+use quorate_crd::{Backup as Wanted, ZkEnsemble};
 
 use crate::admin;
 use crate::arguments::Backup;
@@ -37,7 +37,7 @@ pub async fn run(cluster: &Cluster, asked: &Backup) -> Result<u8, Failure> {
 }
 
 /// How far the backup is, in lines.
-fn text(name: &str, wanted: &Wanted, report: &BackupReport) -> String {
+fn text(name: &str, wanted: &Wanted, report: &BackupPage) -> String {
     let place = match (&wanted.url, &wanted.volume) {
         (Some(url), _) => url.clone(),
         (None, Some(volume)) => format!("volume {}, {}/", volume.claim_name, volume.path),
@@ -74,7 +74,7 @@ mod tests {
             "archivedZxid": "0x500000012", "archivedAt": "2026-03-01T12:00:00.5Z", "behindSeconds": 0,
             "snapshotAt": "2026-03-01T06:00:00.123Z", "provenAt": null, "error": null,
         });
-        let report: BackupReport = serde_json::from_value(report).unwrap();
+        let report: BackupPage = serde_json::from_value(report).unwrap();
         let expected = "\
 all writes of orders are in the backup
   stored in         s3://backups/orders

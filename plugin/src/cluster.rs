@@ -9,8 +9,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::config::{Config, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Resource, ResourceExt as _};
-use quorate_operator::crd::ZkEnsemble;
-use quorate_operator::ensemble::build::ENSEMBLE_LABEL;
+use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

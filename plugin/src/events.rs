@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Resource as _;
 use kube::api::{Api, ListParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
-use quorate_operator::crd::ZkEnsemble;
+use quorate_crd::ZkEnsemble;
 
 use crate::arguments::Events;
 use crate::cluster::Cluster;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use kube::api::Api;
-use quorate_operator::crd::{
+use quorate_crd::{
     MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, ZkEnsemble,
     condition_type,
 };
@@ -174,7 +174,7 @@ fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String
 
 #[cfg(test)]
 mod tests {
-    use quorate_operator::crd::OldServer;
+    use quorate_crd::OldServer;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Names of an ensemble's pods, and the ids of the servers in them. Pure.
 
-use quorate_operator::crd::ZkEnsemble;
+use quorate_crd::ZkEnsemble;
 
 /// Which servers of an ensemble there can be.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use quorate_operator::crd::{Recovery, ZkEnsemble, condition_type};
-use quorate_operator::ensemble::recovery::{RECOVER_ANNOTATION, Request, parse_zxid};
+use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request, parse_zxid};
+use quorate_crd::{Recovery, ZkEnsemble, condition_type};
 
 use self::left::survey;
 use crate::arguments::Recover;

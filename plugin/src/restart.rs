@@ -5,8 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use quorate_operator::crd::{ZkEnsemble, condition_type};
-use quorate_operator::ensemble::validate::RESTARTED_AT_ANNOTATION;
+use quorate_crd::{RESTARTED_AT_ANNOTATION, ZkEnsemble, condition_type};
 
 use crate::arguments::Restart;
 use crate::cluster::Cluster;

@@ -6,7 +6,7 @@ use std::io::IsTerminal as _;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
-use quorate_operator::crd::ZkEnsemble;
+use quorate_crd::ZkEnsemble;
 use serde::Serialize;
 
 use crate::admin;

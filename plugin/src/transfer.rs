@@ -1,6 +1,6 @@
 //! `kubectl quorate transfer`: has the leader transfer the leadership.
 
-use quorate_operator::crd::ZkEnsemble;
+use quorate_crd::ZkEnsemble;
 
 use crate::admin;
 use crate::arguments::Transfer;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use anstyle::{AnsiColor, Style};
-use quorate_operator::crd::condition_type;
+use quorate_crd::condition_type;
 
 use crate::advice::next_steps;
 use crate::text::{WIDTH_MIN, len, pad, wrap};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kube::ResourceExt as _;
-use quorate_operator::crd::{ClientTlsMode, ZkEnsemble};
+use quorate_crd::{ClientTlsMode, ZkEnsemble};
 use quorate_server::cli::arguments::Arguments;
 use quorate_server::cli::client::TlsFiles;
 use tokio::io::copy_bidirectional;

@@ -31,7 +31,8 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 const SLOW_BYTES: usize = 100;
 const SLOW_PAUSE: Duration = Duration::from_millis(100);
 
-/// The keys of a Secret for the store at this address. With an endpoint and a key, nobody looks for credentials elsewhere.
+/// The keys of a Secret for the store at this address. With an endpoint and a key, nobody looks for credentials
+/// elsewhere.
 pub(super) fn credentials(address: SocketAddr, password: &str) -> Value {
     json!({
         "AWS_ENDPOINT": format!("http://{address}"),

@@ -6,10 +6,10 @@
 mod condition;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
 
 pub use self::condition::{condition, on_record, says_the_same};
 use super::validate::{InvalidSpec, VOTER_ID_MAX, ValidatedEnsemble};
-use crate::crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
 
 /// Id of the server whose files are backed up: the last one of the first block of observers, which no zone uses,
 /// because it has one observer less than ids.
@@ -200,8 +200,8 @@ fn is_zxid(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::OBSERVERS_PER_ZONE_MAX;
     use crate::fixtures::from_backup;
+    use quorate_crd::OBSERVERS_PER_ZONE_MAX;
 
     #[test]
     fn no_voter_and_no_observer_can_have_the_id_of_the_backup() {

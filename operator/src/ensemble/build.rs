@@ -23,15 +23,15 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use quorate_crd::Retention;
 
 pub(super) use backup::{BACKUP_CONTAINER, RESTORE_CONTAINER};
-pub use config_map::{RUNTIME_KEYS, revision as settings_revision, server_line};
+pub use config_map::{revision as settings_revision, server_line};
 pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
 pub use labels::{
-    ENSEMBLE_LABEL, MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels,
-    voter_selector,
+    MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_selector,
 };
 pub(super) use servers::DATA_VOLUME;
 pub use servers::Servers;
@@ -41,7 +41,6 @@ pub(super) use tls::{SECURE_CLIENT, client_ports};
 use super::membership::Membership;
 use super::validate::ValidatedEnsemble;
 use super::zones::Zones;
-use crate::crd::Retention;
 
 /// Annotation of the StatefulSet with the fingerprint of the pod template that was asked for.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";

@@ -28,9 +28,9 @@ pub use rules::{AllowedHostName, AllowedIssuer, Forbidden, IssuingRules, RuleErr
 pub(super) use secrets::{look, look_at_given, look_at_issued, write};
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, Tls};
 
 use super::validate::ValidatedEnsemble;
-use crate::crd::{ClientTlsMode, IssuerRef, PeerTlsMode, Tls};
 
 /// Field of a Secret with the certificate, its own one first.
 pub(super) const CERTIFICATE: &str = "tls.crt";

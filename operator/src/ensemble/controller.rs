@@ -14,11 +14,11 @@ use kube::ResourceExt;
 use kube::runtime::controller::{self, Action, Config, Controller};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
+use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 
-use super::build::{ENSEMBLE_LABEL, MANAGED_BY_SELECTOR};
+use super::build::MANAGED_BY_SELECTOR;
 use super::error::ReconcileError;
 use super::{Context, reconcile};
-use crate::crd::ZkEnsemble;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::scope::{Scope, api};

@@ -3,6 +3,7 @@
 
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
+use quorate_crd::{ZkEnsemble, ZkEnsembleStatus, condition_type};
 
 use super::apply::{self, Applied};
 use super::build;
@@ -20,7 +21,6 @@ use super::retry::retry_pods;
 use super::validate::ValidatedEnsemble;
 use super::zones::Zones;
 use super::{Context, events};
-use crate::crd::{ZkEnsemble, ZkEnsembleStatus, condition_type};
 use crate::members::Members;
 
 /// How long a pod may be missing before its controller is taken to have failed, s: it creates the pod and its claim

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Service;
+use quorate_crd::{Endpoint, ListenerType};
 
 use super::build::SECURE_CLIENT;
 use super::validate::ValidatedEnsemble;
-use crate::crd::{Endpoint, ListenerType};
 
 /// How a Service is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,8 +116,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::crd::{ClientTlsMode, Listener};
     use crate::fixtures::{listener, valid_with_observers};
+    use quorate_crd::{ClientTlsMode, Listener};
 
     fn exposure(name: &str, node_ports: bool, status: serde_json::Value) -> (String, Exposure) {
         let node = |number: i32| node_ports.then_some(number);

@@ -4,6 +4,7 @@
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder};
 use kube::{Resource, ResourceExt};
+use quorate_crd::{Recovery, ZkEnsemble};
 
 use super::carry_out::Outcome;
 use super::certificates::Due;
@@ -11,7 +12,6 @@ use super::plan::Step;
 use super::refusals::Refusal;
 use super::status::News;
 use super::undone::Undone;
-use crate::crd::{Recovery, ZkEnsemble};
 
 /// What most events are about beside the ensemble.
 const POD: &str = "Pod";

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use quorate_crd::{ClientTlsMode, Listener, ListenerTls};
+
 use super::certificates::TlsSpec;
 use super::network::is_label_key;
 use super::validate::{InvalidSpec, is_label};
-use crate::crd::{ClientTlsMode, Listener, ListenerTls};
 
 /// Listeners at most.
 const LISTENERS_MAX: usize = 8;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::validate::VOTER_ID_MAX;
-use crate::crd;
 use crate::members::{ConfigVersion, ReportedConfig};
 
 /// The members that an ensemble agreed upon.
@@ -33,7 +32,7 @@ impl Membership {
     }
 
     /// Reads what the status recorded; `None` when that is no membership.
-    pub fn from_record(record: &crd::Membership) -> Option<Self> {
+    pub fn from_record(record: &quorate_crd::Membership) -> Option<Self> {
         let voters: BTreeSet<u8> = record.voters.iter().copied().collect();
         let usable = voters.iter().all(|id| (1..=VOTER_ID_MAX).contains(id));
         (usable && !voters.is_empty()).then_some(Self {
@@ -44,8 +43,8 @@ impl Membership {
     }
 
     /// As the status records it.
-    pub fn to_record(&self) -> crd::Membership {
-        crd::Membership {
+    pub fn to_record(&self) -> quorate_crd::Membership {
+        quorate_crd::Membership {
             version: self.version.to_string(),
             voters: self.voters.iter().copied().collect(),
             lines: self.lines.clone(),

@@ -10,6 +10,8 @@ mod services;
 
 use std::collections::BTreeSet;
 
+use quorate_crd::{FromEnsemble, MigrationStage, MigrationStatus};
+
 pub(super) use self::observe::observe;
 pub use self::observe::{OldEnsemble, OldPod, OldSet};
 pub(super) use self::selectors::selector_patches;
@@ -17,7 +19,6 @@ pub use self::services::OldService;
 pub(super) use self::services::{endpoint_slices, slice_name};
 use super::membership::Membership;
 use super::validate::{InvalidSpec, ValidatedEnsemble, is_dns_label};
-use crate::crd::{FromEnsemble, MigrationStage, MigrationStatus};
 
 /// Longest name of a StatefulSet whose pods have DNS names.
 const SET_NAME_LEN_MAX: usize = 61;

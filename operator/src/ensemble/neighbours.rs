@@ -13,10 +13,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{WorkingOperator, ZkEnsemble};
 
 use super::error::ReconcileError;
 use super::{Context, events, name_of, write};
-use crate::crd::{WorkingOperator, ZkEnsemble};
 use crate::members::Members;
 
 /// How long an answer may take, s: longer than a reconcile, and than it takes until the next of several operators

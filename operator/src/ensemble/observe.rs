@@ -22,6 +22,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt};
+use quorate_admin::BackupPage;
+use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
 use self::changes::known_settings;
@@ -41,8 +43,7 @@ use super::error::{Called, ReconcileError};
 use super::migration::{self, OldEnsemble};
 use super::observers::ObserverGroup;
 use super::validate::{VOTER_ID_MAX, ValidatedEnsemble};
-use crate::crd::ZkEnsemble;
-use crate::members::{BackupReport, MemberReport, Members};
+use crate::members::{MemberReport, Members};
 use crate::quantity::Size;
 
 /// Label of nodes, and with newer Kubernetes of pods, that names their zone.
@@ -98,7 +99,7 @@ pub struct BackupPod {
     /// How the agent ended last, with its last words.
     pub end: Option<String>,
     /// What the agent says; `None` when it did not answer.
-    pub report: Option<BackupReport>,
+    pub report: Option<BackupPage>,
 }
 
 /// The StatefulSet of a group of servers.
@@ -586,7 +587,7 @@ async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, M
 }
 
 /// Asks the agent how the backup is, where there is one.
-async fn ask_backup<M: Members>(members: &M, observed: &Observed) -> Option<BackupReport> {
+async fn ask_backup<M: Members>(members: &M, observed: &Observed) -> Option<BackupPage> {
     let pod = observed
         .backup
         .pod

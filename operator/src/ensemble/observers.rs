@@ -6,12 +6,12 @@
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-
-use super::validate::{InvalidSpec, VOTER_ID_MAX, requirements};
-use crate::crd::{
+use quorate_crd::{
     OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverZoneStatus, Observers, Template,
     ZkEnsembleStatus,
 };
+
+use super::validate::{InvalidSpec, VOTER_ID_MAX, requirements};
 
 /// Ids of one block.
 const BLOCK: u8 = VOTER_ID_MAX + 1;
@@ -162,7 +162,7 @@ fn block_for(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::ObserverZone;
+    use quorate_crd::ObserverZone;
 
     fn observers(replicas: i32, zones: &[(&str, i32)]) -> Observers {
         let zone = |(name, min_replicas): &(&str, i32)| ObserverZone {

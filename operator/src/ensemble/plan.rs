@@ -28,6 +28,7 @@ mod volumes;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, Recovery};
 
 pub use conditions::{Condition, ConditionStatus};
 pub(crate) use formation::Forming;
@@ -44,7 +45,6 @@ use super::certificates;
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;
-use crate::crd::{Formation, MemberState, MigrationStatus, Operation, Recovery};
 
 /// How long every voter must have been ready before the next one may go: a server that dies soon
 /// after its start must be seen dying first.

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use kube::core::Status;
+use quorate_crd::condition_type;
 
 use super::error::{ReconcileError, is_terminating};
 use super::plan::{Condition, ConditionStatus};
-use crate::crd::condition_type;
 
 /// Longest text of the API server that is repeated, bytes: the note of an event has room for it.
 const WORDS_LEN_MAX: usize = 640;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Client;
 use kube::api::Api;
+use quorate_crd::Formation;
 
 use super::error::ReconcileError;
 use super::membership::Membership;
@@ -16,7 +17,6 @@ use super::merge_patch::merge_patch;
 use super::observe::{Observed, ServerVolume};
 use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
-use crate::crd::Formation;
 
 /// Annotation of a claim: the id of the ensemble whose data is on the volume.
 pub const ENSEMBLE_ID_ANNOTATION: &str = "quorate.dev/ensemble-id";

@@ -9,6 +9,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{self as meta, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, Resource};
+use quorate_crd::{
+    Leader, Member, MemberRole, MemberState, ObserverCounts, ObserverZoneStatus, Operation,
+    VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
+};
 
 pub use self::news::{News, news};
 use super::apply::FIELD_MANAGER;
@@ -20,10 +24,6 @@ use super::error::{Called, ReconcileError};
 use super::observe::Observed;
 use super::plan::{Condition, ConditionStatus, Plan, member_state};
 use super::validate::ValidatedEnsemble;
-use crate::crd::{
-    Leader, Member, MemberRole, MemberState, ObserverCounts, ObserverZoneStatus, Operation,
-    VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
-};
 
 /// Composes what must be on record before anything is done: how the ensemble began, and its members.
 /// Everything else is as it was.

@@ -11,23 +11,22 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::SignedDuration;
 use kube::{Resource, ResourceExt};
+use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
+use quorate_crd::{
+    BACKUP_SUFFIX, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
+    RESTARTED_AT_ANNOTATION, Recovery, Resources, Spread, Template, Volumes, Voters, ZkEnsemble,
+    ZkEnsembleSpec, ZkEnsembleStatus, is_owned, setting,
+};
 
 use super::backup::{BackupSpec, Origin};
-use super::build::DATA_VOLUME;
 use super::certificates::{CertificateSource, Forbidden, IssuingRules, TlsSpec};
 use super::error::ReconcileError;
 use super::listeners;
 use super::membership::Membership;
 use super::migration::MigrationSpec;
 use super::network;
-use super::observers::{ObserverGroup, ObserverSpec};
-use super::recovery::{RECOVER_ANNOTATION, clip};
+use super::observers::ObserverSpec;
 use super::windows::UpdateTimes;
-use crate::crd::{
-    BACKUP_SUFFIX, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
-    Recovery, Resources, Spread, Template, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec,
-    ZkEnsembleStatus, is_owned, setting,
-};
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
 use crate::quantity::Size;
@@ -40,9 +39,6 @@ const KEY_LEN_MAX: usize = 128;
 
 /// Longest name of a Secret.
 const SECRET_NAME_LEN_MAX: usize = 253;
-
-/// Annotation of the ensemble: whenever its text changes, every server is restarted, one at a time.
-pub const RESTARTED_AT_ANNOTATION: &str = "quorate.dev/restartedAt";
 
 /// Highest id of a voter: ids of observers begin above.
 pub const VOTER_ID_MAX: u8 = 31;
@@ -237,93 +233,6 @@ impl ValidatedEnsemble {
         }
     }
 
-    /// Name of the pod of a voter: its id is its ordinal plus one.
-    pub fn pod_of(&self, server_id: u8) -> String {
-        format!("{}-{}", self.voter_set_name(), server_id.saturating_sub(1))
-    }
-
-    /// The DNS name of that pod, by which the servers find each other.
-    pub fn host_of(&self, pod: &str) -> String {
-        format!("{pod}.{}", self.service_host(&self.peers_name()))
-    }
-
-    /// The whole DNS name of a Service.
-    pub fn service_host(&self, service: &str) -> String {
-        let (namespace, domain) = (&self.namespace, &self.cluster_domain);
-        format!("{service}.{namespace}.svc.{domain}")
-    }
-
-    /// Name of the voters' StatefulSet.
-    pub fn voter_set_name(&self) -> String {
-        format!("{}-voter", self.name)
-    }
-
-    /// Name of the StatefulSet of the observers in a zone, and of the Service for clients there.
-    pub fn observer_set_name(&self, zone: &str) -> String {
-        format!("{}-observer-{zone}", self.name)
-    }
-
-    /// Name of the pod of an observer.
-    pub fn observer_pod(&self, group: &ObserverGroup, server_id: u8) -> String {
-        let ordinal = server_id.saturating_sub(group.id_base);
-        format!("{}-{ordinal}", self.observer_set_name(&group.zone))
-    }
-
-    /// Name of the PodDisruptionBudget of the observers.
-    pub fn observer_budget_name(&self) -> String {
-        format!("{}-observer", self.name)
-    }
-
-    /// Name of the headless Service that gives each pod its DNS name.
-    pub fn peers_name(&self) -> String {
-        format!("{}-peers", self.name)
-    }
-
-    /// Name of the Service for clients.
-    pub fn client_name(&self) -> String {
-        format!("{}-client", self.name)
-    }
-
-    /// Name of the Service of a listener.
-    pub fn listener_name(&self, listener: &Listener) -> String {
-        format!("{}-listener-{}", self.name, listener.name)
-    }
-
-    /// Names of all Services that are wanted.
-    pub fn service_names(&self) -> Vec<String> {
-        let zones = self.observers.groups.iter();
-        let zones = zones.map(|group| self.observer_set_name(&group.zone));
-        let listeners = self.listeners.iter();
-        zones
-            .chain(listeners.map(|listener| self.listener_name(listener)))
-            .chain([self.peers_name(), self.client_name()])
-            .collect()
-    }
-
-    /// Name of the claim of a voter's volume.
-    pub fn claim_of(&self, server_id: u8) -> String {
-        format!("{DATA_VOLUME}-{}", self.pod_of(server_id))
-    }
-
-    /// Name of the NetworkPolicy around all servers.
-    pub fn network_policy_name(&self) -> String {
-        format!("{}-servers", self.name)
-    }
-
-    /// Name of the Secret with the certificate of the servers.
-    pub fn tls_secret_name(&self) -> String {
-        match &self.tls.source {
-            CertificateSource::Own => format!("{}-tls", self.name),
-            CertificateSource::Secret(name) => name.clone(),
-            CertificateSource::Issuer(_) => format!("{}-tls-issued", self.name),
-        }
-    }
-
-    /// Name of the Secret with the operator's own authority for the ensemble.
-    pub fn authority_secret_name(&self) -> String {
-        format!("{}-ca", self.name)
-    }
-
     /// Whether clients are asked for certificates: they are not, unless the settings say so.
     pub fn asks_clients(&self) -> bool {
         let asked = setting(&self.config, "ssl.clientAuth");
@@ -334,11 +243,6 @@ impl ValidatedEnsemble {
     /// Whether the servers have to know authorities that sign the certificates of others.
     pub fn needs_authorities(&self) -> bool {
         self.tls.peer != PeerTlsMode::Disabled || self.asks_clients()
-    }
-
-    /// Name of the ConfigMap with `zoo.cfg`.
-    pub fn config_name(&self) -> String {
-        format!("{}-config", self.name)
     }
 }
 

@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use quorate_crd::{Updates, Window};
 
 use super::validate::InvalidSpec;
-use crate::crd::{Updates, Window};
 
 const MINUTE_S: i64 = 60;
 const DAY_S: i64 = 86_400;
@@ -126,7 +126,7 @@ impl WeeklyWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::Day;
+    use quorate_crd::Day;
 
     fn times(windows: &[(&[Day], &str, &str)]) -> Result<UpdateTimes, InvalidSpec> {
         let window = |(days, start, duration): &(&[Day], &str, &str)| Window {

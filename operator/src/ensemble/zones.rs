@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quorate_crd::ZkEnsembleStatus;
+
 use super::observe::Observed;
 use super::validate::ValidatedEnsemble;
-use crate::crd::ZkEnsembleStatus;
 
 /// Longest name, characters: what Kubernetes allows in a label.
 const NAME_LEN_MAX: usize = 63;

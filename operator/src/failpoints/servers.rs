@@ -2,10 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_admin::BackupPage;
+
 use super::{Failpoints, Fault, When};
 use crate::members::{
-    BackupReport, Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone,
-    VoteRequest,
+    Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
 };
 
 /// A way to the servers with failpoints around each question.
@@ -54,7 +55,7 @@ impl<M: Members> Members for FailpointMembers<M> {
         Ok(())
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
+    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
         self.failpoints.hit(When::Before, "ask-backup").await?;
         let report = self.inner.ask_backup(ip).await?;
         self.failpoints.hit(When::After, "ask-backup").await?;

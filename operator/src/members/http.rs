@@ -4,13 +4,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::client::conn::http1;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use quorate_admin::http::over;
 use tokio::net::TcpStream;
 
 use super::Silence;
@@ -72,40 +70,5 @@ async fn exchange_in_time(
     if let Some(authorization) = question.authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
-    over(stream, request, ANSWER_LEN_MAX_BYTES).await
-}
-
-/// One exchange over a connection, whatever it is carried by; at most `len_max` bytes of an answer are read.
-///
-/// # Errors
-///
-/// When the connection ends before the answer, or that is longer.
-pub async fn over<S>(
-    stream: S,
-    request: Request<Full<Bytes>>,
-    len_max: usize,
-) -> Result<(StatusCode, Bytes), Silence>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(Silence::Http)?;
-    let exchange = async {
-        let response = sender.send_request(request).await.map_err(Silence::Http)?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), len_max);
-        let body = body.collect().await.map_err(Silence::Body)?.to_bytes();
-        Ok((status, body))
-    };
-    // The connection must be polled for the exchange to move; it ends with the exchange.
-    tokio::pin!(exchange, connection);
-    tokio::select! {
-        biased;
-        answer = &mut exchange => answer,
-        ended = &mut connection => match ended {
-            Ok(()) => exchange.await,
-            Err(error) => Err(Silence::Http(error)),
-        },
-    }
+    Ok(over(stream, request, ANSWER_LEN_MAX_BYTES).await?)
 }

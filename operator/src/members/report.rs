@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use quorate_crd::MemberRole;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-
-use crate::crd::MemberRole;
 
 /// Version of a membership: the zxid of the transaction that made it; 0 for the one that an
 /// ensemble began with.

@@ -8,8 +8,8 @@ use k8s_openapi::jiff::Timestamp;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, HistogramOpts, HistogramVec, Opts};
+use quorate_crd::{ZkEnsembleStatus, condition_type, operation_type};
 
-use crate::crd::{ZkEnsembleStatus, condition_type, operation_type};
 use crate::ensemble::certificates::{Certificate, Seen};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -326,8 +326,8 @@ fn picture(suspended: bool, status: &ZkEnsembleStatus, view: &View<'_>) -> Pictu
     picture
 }
 
-/// How far the backup is. Before its first snapshot that counts from when it was wanted on, so that one that never works is
-/// late, too.
+/// How far the backup is. Before its first snapshot that counts from when it was wanted on, so that one that never
+/// works is late, too.
 fn backup(status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
     let Some(on_record) = &status.backup else {
         return Vec::new();

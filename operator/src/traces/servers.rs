@@ -4,11 +4,11 @@ use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 
 use opentelemetry::KeyValue;
+use quorate_admin::BackupPage;
 
 use super::{ReconcileTraces, end};
 use crate::members::{
-    BackupReport, Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone,
-    VoteRequest,
+    Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
 };
 
 /// A way to the servers with a span around each question.
@@ -56,7 +56,7 @@ impl<M: Members> Members for TracedMembers<M> {
         self.traced("form-server", ip, form).await
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
+    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
         self.traced("ask-backup", ip, self.inner.ask_backup(ip))
             .await
     }

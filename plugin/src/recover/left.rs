@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use kube::ResourceExt as _;
-use quorate_operator::ensemble::recovery::parse_zxid;
+use quorate_crd::recovery_request::parse_zxid;
 
 use crate::failure::Failure;
 use crate::report::Report;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
-use quorate_operator::crd::{Member as OnRecord, MemberRole, MemberState, ZkEnsemble};
+use quorate_crd::{Member as OnRecord, MemberRole, MemberState, ZkEnsemble};
 
 use super::{Backup, Condition, Counts, Doing, Lag, Member, Role, View};
 use crate::names::{Named, Names};

@@ -1,5 +1,5 @@
-//! The files of a backup as a file system that can only be read: what recovers a server's directory reads a backup, too,
-//! and no disk has to hold a copy.
+//! The files of a backup as a file system that can only be read: what recovers a server's directory reads a backup,
+//! too, and no disk has to hold a copy.
 
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read};

@@ -65,8 +65,9 @@ fn retries() -> RetryConfig {
 }
 
 impl Store {
-    /// Prepares to use the folder at an address; asks nobody yet. Credentials and the like are in the environment, under
-    /// the names that `object_store` has for them. Names are resolved by `names`, as a static binary has no resolver.
+    /// Prepares to use the folder at an address; asks nobody yet. Credentials and the like are in the environment,
+    /// under the names that `object_store` has for them. Names are resolved by `names`, as a static binary has no
+    /// resolver.
     ///
     /// # Errors
     /// An address or settings that are none.

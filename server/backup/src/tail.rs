@@ -121,8 +121,8 @@ pub(crate) fn next(dirs: &Dirs, end: End, committed: Zxid) -> Result<Next, Backu
 }
 
 /// Whether transactions between two that stand side by side are missing: a server of Apache's leaves a hole in its log
-/// where a leader sent a snapshot. In one epoch the numbers tell; between two, a snapshot whose last transaction is not in
-/// the log.
+/// where a leader sent a snapshot. In one epoch the numbers tell; between two, a snapshot whose last transaction is not
+/// in the log.
 fn is_hole(snapshots: &[Zxid], last: Zxid, next: Zxid) -> bool {
     let between = |zxid: &Zxid| *zxid > last && *zxid < next && zxid.counter() > 0;
     last.next() != Some(next) && snapshots.iter().any(between)

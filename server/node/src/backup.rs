@@ -16,7 +16,6 @@ use quorate_backup::{BackupError, Catalog, Chain, Keys, Store, prove};
 use thiserror::Error;
 
 pub use agent::RunArguments;
-pub use page::BackupPage;
 pub use restore::RestoreArguments;
 
 use crate::lifecycle::shutdown::exit_code;

@@ -115,7 +115,7 @@ impl WorldArgs {
     }
 
     fn replay(&self, seed: u64) -> String {
-        let mut command = format!("quorate-sim --seed {seed} --steps {}", self.steps);
+        let mut command = format!("./run replay {seed} --steps {}", self.steps);
         if self.servers != Servers::Mixed {
             let n = if self.servers == Servers::Three { 3 } else { 5 };
             command.push_str(&format!(" --servers {n}"));
@@ -178,7 +178,7 @@ fn judge(report: &Report, world: &WorldArgs) -> bool {
         return true;
     };
     println!("\nVIOLATION in seed {}: {violation}", report.seed);
-    println!("replay: {} --trace", world.replay(report.seed));
+    println!("replay: {}", world.replay(report.seed));
     false
 }
 
@@ -234,7 +234,7 @@ fn find_bugs(world: &WorldArgs) -> Result<bool> {
         match found.as_ref().map(|r| (r.seed, r.violation.as_ref())) {
             Some((seed, Some(violation))) => {
                 println!("{name}: found after {done} seeds, {took:.1} s, by {violation}");
-                println!("    replay: {} --trace", world.replay(seed));
+                println!("    replay: {}", world.replay(seed));
             }
             _ => {
                 println!("{name}: NOT FOUND in {done} seeds");

@@ -1,7 +1,7 @@
 //! An ensemble is lost some time after a backup, and a new one begins with that backup.
 //!
-//! The clients of the old ensemble come back with their sessions and with zxids that the backup lacks. A minority of the
-//! servers may still have its old disk, with more of the old history than the backup.
+//! The clients of the old ensemble come back with their sessions and with zxids that the backup lacks. A minority of
+//! the servers may still have its old disk, with more of the old history than the backup.
 
 use zk_core::Database;
 use zk_core::db::restored_epoch;

@@ -49,8 +49,8 @@ impl World {
     }
 
     /// A server is cut off from the others while it has requests of its clients under way, and then
-    /// from its clients, too; they go on elsewhere, or look there what became of it; the leader goes just when the server comes back,
-    /// and what its clients still sent reaches it later, with their farewell.
+    /// from its clients, too; they go on elsewhere, or look there what became of it; the leader goes just when the
+    /// server comes back, and what its clients still sent reaches it later, with their farewell.
     fn left_behind(&mut self, sid: u8, sids: &[u8]) {
         let dice = &mut self.scenario_dice;
         let looks = dice.percent(65);

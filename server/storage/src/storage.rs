@@ -123,9 +123,9 @@ impl<F: Fs> Storage<F> {
         self.noted(result)
     }
 
-    /// Goes on with a directory that [`Storage::recover`] refused for damage, or because a quorum has other data. Nothing is touched but
-    /// the epochs, and nothing can be appended, until [`Storage::install_snapshot`] sets the files
-    /// aside, into a directory of their own beside them. Who calls this has no vote until then.
+    /// Goes on with a directory that [`Storage::recover`] refused for damage, or because a quorum has other data.
+    /// Nothing is touched but the epochs, and nothing can be appended, until [`Storage::install_snapshot`] sets the
+    /// files aside, into a directory of their own beside them. Who calls this has no vote until then.
     ///
     /// # Errors
     /// [`StorageError::Io`].

@@ -1,5 +1,5 @@
-//! The long checks of backups: a large tree is backed up under load and restored after the loss of all volumes; a restore
-//! is exact, and refuses damage.
+//! The long checks of backups: a large tree is backed up under load and restored after the loss of all volumes; a
+//! restore is exact, and refuses damage.
 
 use std::fs;
 use std::net::SocketAddr;

@@ -299,7 +299,8 @@ fn finish(bench: &Bench<'_>, load: &Load) -> Result<()> {
     load.wait_more(100, READY_LIMIT)
 }
 
-/// Does `work`, and at each new state of the migration kills the operators, or every third time the leader. Returns how often.
+/// Does `work`, and at each new state of the migration kills the operators, or every third time the leader. Returns how
+/// often.
 fn with_faults(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Result<usize> {
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {

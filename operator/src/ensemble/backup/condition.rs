@@ -3,8 +3,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{BackupStatus, condition_type};
 
-use crate::crd::{BackupStatus, condition_type};
 use crate::ensemble::build::BACKUP_CONTAINER;
 use crate::ensemble::observe::{BackupPod, Observed};
 use crate::ensemble::plan::{Condition, ConditionStatus};

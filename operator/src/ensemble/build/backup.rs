@@ -7,13 +7,13 @@ use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvFromSource, KeyToPath, PersistentVolumeClaimVolumeSource,
     SecretEnvSource, SecretVolumeSource, Volume, VolumeMount,
 };
+use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 
 use super::files;
 use super::servers::{DATA_VOLUME, Servers};
 use super::statefulset::{DATA_DIR, mount, pod_name, probe, restricted};
 use crate::ensemble::backup::{BackupSpec, Origin, Place, Store, Until};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::{ADMIN_PORT, BACKUP_PORT};
 
 /// Name of the container with the agent.
 pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";

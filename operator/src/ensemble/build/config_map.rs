@@ -9,35 +9,20 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
+use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
+use quorate_crd::{bare, setting};
 use sha2::{Digest, Sha256};
 
 use super::{labels, properties, tls};
-use crate::crd::{bare, setting};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::zones::Zones;
-use crate::members::ADMIN_PORT;
 
 /// Name of the file in the ConfigMap and below the mount.
 pub(super) const FILE_NAME: &str = "zoo.cfg";
 
 /// Where a server keeps the members that it knows of, on its volume.
 const MEMBERS_FILE: &str = "/data/members";
-
-/// Settings that servers take while they run; docs/configuration.md has the same ones.
-pub const RUNTIME_KEYS: [&str; 11] = [
-    "4lw.commands.whitelist",
-    "DigestAuthenticationProvider.superDigest",
-    "clientTcpKeepAlive",
-    "fsync.warningthresholdms",
-    "maxClientCnxns",
-    "maxCnxns",
-    "nio.sessionlessCnxnTimeout",
-    "quorate.log.level",
-    "quorate.operatorDigest",
-    "quorate.zone",
-    "quorate.zone.N",
-];
 
 /// Keys that earlier operators had among the settings that need a restart.
 const EARLIER_RESTART_KEYS: [&str; 2] = [

@@ -1,8 +1,7 @@
 //! Files that a person adds to the pods, for settings that name one.
 
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
-
-use crate::crd::Template;
+use quorate_crd::Template;
 
 /// The volumes of these additions.
 pub(super) fn volumes(additions: &Template) -> impl Iterator<Item = Volume> {
@@ -28,10 +27,10 @@ pub(super) fn mounts(additions: &Template) -> impl Iterator<Item = VolumeMount> 
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::crd::Template;
     use crate::ensemble::build::{Servers, statefulset};
     use crate::ensemble::validate::ValidatedEnsemble;
     use crate::fixtures::valid;
+    use quorate_crd::Template;
 
     fn pods(ensemble: &ValidatedEnsemble) -> Value {
         json!(statefulset::pod_template(ensemble, Servers::Voters, "x"))

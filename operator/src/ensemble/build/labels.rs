@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use quorate_crd::ENSEMBLE_LABEL;
 
 use crate::ensemble::validate::ValidatedEnsemble;
-
-/// Label with the name of the ensemble that an object belongs to.
-pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";
 
 /// Label with the role of a pod in the ensemble.
 const ROLE_LABEL: &str = "quorate.dev/role";

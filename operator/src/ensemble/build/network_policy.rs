@@ -9,11 +9,11 @@ use k8s_openapi::api::networking::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
+use quorate_crd::setting;
 
 use super::labels;
-use crate::crd::setting;
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::{ADMIN_PORT, BACKUP_PORT};
 
 /// Where clients connect, without and with TLS.
 const CLIENT_PORTS: [u16; 2] = [2181, 2281];
@@ -133,8 +133,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::crd::NetworkAccess;
     use crate::fixtures::{valid, valid_with_backup};
+    use quorate_crd::NetworkAccess;
 
     fn of_namespace(name: &str) -> NetworkPolicyPeer {
         let labels = BTreeMap::from([(NAMESPACE_LABEL.to_owned(), name.to_owned())]);

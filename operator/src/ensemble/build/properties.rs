@@ -42,11 +42,11 @@ mod tests {
 
     use super::super::config_map::{DEFAULTS, FILE_NAME, config_map};
     use super::*;
-    use crate::crd::{ClientTlsMode, PeerTlsMode, bare, is_owned};
     use crate::ensemble::plan::random_tests::dice::Dice;
     use crate::ensemble::validate::{ValidatedEnsemble, validate};
     use crate::ensemble::zones::Zones;
     use crate::fixtures::{defaults, ensemble, tls, valid_with_tls};
+    use quorate_crd::{ClientTlsMode, PeerTlsMode, bare, is_owned};
 
     #[test]
     fn text_that_needs_no_escaping_stays_as_it_is() {

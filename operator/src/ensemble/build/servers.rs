@@ -9,10 +9,10 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use quorate_crd::{Spread, Template};
 
 use super::config_map::is_earlier;
 use super::labels::{self, Role};
-use crate::crd::{Spread, Template};
 use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::observers::ObserverGroup;
 use crate::ensemble::validate::ValidatedEnsemble;

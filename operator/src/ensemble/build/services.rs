@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_crd::{Listener, ListenerServers};
 
 use super::labels::{self, Role};
 use super::tls;
-use crate::crd::{Listener, ListenerServers};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Gives each pod a DNS name from its start on: servers must find each other to become ready.

@@ -16,13 +16,13 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_admin::ADMIN_PORT;
+use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
 use super::servers::{DATA_VOLUME, Servers};
 use super::{Claims, TEMPLATE_ANNOTATION, backup, config_map, files, fingerprint, labels, tls};
-use crate::crd::Retention;
-use crate::ensemble::validate::{RESTARTED_AT_ANNOTATION, ValidatedEnsemble};
-use crate::members::ADMIN_PORT;
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Where the volume is mounted.
 pub(super) const DATA_DIR: &str = "/data";
@@ -43,8 +43,8 @@ pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fing
 /// the last one for servers that take none while they run.
 pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-revision";
 
-/// Returns the set with so many pods, this config hash, and the settings that its pods were made with; the claims are for
-/// those servers that have any.
+/// Returns the set with so many pods, this config hash, and the settings that its pods were made with; the claims are
+/// for those servers that have any.
 pub(super) fn set(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,

@@ -1,11 +1,11 @@
 //! What must be in the objects, checked in the JSON that goes to the API server.
 
+use quorate_crd::{
+    ClientTlsMode, Listener, ListenerServers, ListenerTls, ListenerType, ZkEnsembleStatus,
+};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::crd::{
-    ClientTlsMode, Listener, ListenerServers, ListenerTls, ListenerType, ZkEnsembleStatus,
-};
 use crate::ensemble::certificates::CertificateSource;
 use crate::fixtures::{healthy, listener, valid, valid_with_observers, valid_with_tls};
 use crate::members::ConfigVersion;
@@ -401,7 +401,7 @@ fn tls_is_in_the_settings_of_those_that_asked_for_it() {
             "sslQuorumReloadCertFiles=true",
         ]
     );
-    ensemble.tls.peer = crate::crd::PeerTlsMode::Disabled;
+    ensemble.tls.peer = quorate_crd::PeerTlsMode::Disabled;
     ensemble.tls.client = ClientTlsMode::Require;
     let asked = ("ssl.clientAuth".to_owned(), "want".to_owned());
     ensemble.config.extend([asked]);
@@ -601,7 +601,7 @@ fn tainted_nodes_are_no_places_where_the_spread_is_required() {
         policies
     };
     assert_eq!(policies(&ensemble), [Value::Null, Value::Null]);
-    ensemble.spread = crate::crd::Spread::Required;
+    ensemble.spread = quorate_crd::Spread::Required;
     assert_eq!(policies(&ensemble), ["Honor", "Honor"]);
     // The operator before had no such thing in its templates: they stay until something else changes them.
     ensemble.operator_digest = "operator:made-up=".to_owned();

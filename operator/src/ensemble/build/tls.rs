@@ -1,9 +1,9 @@
 //! What TLS is in the objects: ports, settings, and the directory with the certificate.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
+use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsMode};
 
 use super::config_map::is_earlier;
-use crate::crd::{ClientTlsMode, ListenerTls, PeerTlsMode};
 use crate::ensemble::certificates::{AUTHORITIES, CERTIFICATE, KEY};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -74,8 +74,8 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     settings
 }
 
-/// The directory with certificate, key and authorities, where there is TLS, for a template with this config hash. Earlier
-/// operators mounted the whole Secret.
+/// The directory with certificate, key and authorities, where there is TLS, for a template with this config hash.
+/// Earlier operators mounted the whole Secret.
 pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
     ensemble.tls.is_on().then(|| Volume {
         name: TLS_VOLUME.to_owned(),

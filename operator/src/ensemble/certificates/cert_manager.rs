@@ -5,10 +5,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Api;
 use kube::core::Status;
 use kube::{Client, CustomResource, Resource};
+use quorate_crd::IssuerRef;
 use serde::{Deserialize, Serialize};
 
 use super::names;
-use crate::crd::IssuerRef;
 use crate::ensemble::build;
 use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;

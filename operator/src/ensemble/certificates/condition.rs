@@ -1,13 +1,13 @@
 //! What the certificates mean for the ensemble, as a condition. Pure.
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{PeerTlsMode, condition_type};
 
 use super::CertificateSource;
 use super::cert_manager::Requested;
 use super::decide::renewal;
 use super::names::covers;
 use super::read::{Certificates, Leaf, Seen};
-use crate::crd::{PeerTlsMode, condition_type};
 use crate::ensemble::plan::{Condition, ConditionStatus};
 use crate::ensemble::validate::ValidatedEnsemble;
 

@@ -5,9 +5,9 @@
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
+use quorate_crd::ZkEnsemble;
 
 use super::CERTIFICATE;
-use crate::crd::ZkEnsemble;
 use crate::ensemble::build::MANAGED_BY_SELECTOR;
 use crate::ensemble::validate::ValidatedEnsemble;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Returns the names by which clients and servers may reach a server: those of the Services, of the pods
-/// behind the headless one, and those that listeners have from elsewhere. One certificate is for all servers, so that a pod needs none of its own
-/// before it can start.
+/// behind the headless one, and those that listeners have from elsewhere. One certificate is for all servers, so that a
+/// pod needs none of its own before it can start.
 pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> BTreeSet<String> {
     let mut names = BTreeSet::from(["localhost".to_owned()]);
     for listener in &ensemble.listeners {

@@ -4,8 +4,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use quorate_crd::{IssuerRef, Listener};
+
 use super::TlsSpec;
-use crate::crd::{IssuerRef, Listener};
 
 /// The group of issuers that stand without one.
 const GROUP: &str = "cert-manager.io";
@@ -180,9 +181,9 @@ fn is_dns_name(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::{ClientTlsMode, PeerTlsMode};
     use crate::ensemble::certificates::CertificateSource;
     use crate::fixtures::{issuer, listener};
+    use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
     fn rules(issuers: &[&str], host_names: &[&str]) -> IssuingRules {
         IssuingRules {

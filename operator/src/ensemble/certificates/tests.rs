@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use quorate_crd::Listener;
 
 use super::decide::{self, renewal};
 use super::secrets::{Secrets, make};
 use super::*;
-use crate::crd::Listener;
 use crate::ensemble::plan::{Condition, ConditionStatus};
 use crate::fixtures::{issuer, listener, now, seconds_ago, valid_with_tls};
 

@@ -10,11 +10,10 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
+use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION};
 
 use super::MigrationSpec;
 use super::services::{OldService, old_services};
-use crate::crd::MIGRATE_TO_ANNOTATION;
-use crate::ensemble::build::ENSEMBLE_LABEL;
 use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::observe::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;

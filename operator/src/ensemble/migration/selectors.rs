@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
+use quorate_crd::{MIGRATE_TO_ANNOTATION, MigrationStatus};
 use serde_json::{Map, Value, json};
 
-use crate::crd::{MIGRATE_TO_ANNOTATION, MigrationStatus};
 use crate::ensemble::build::voter_labels;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;

@@ -1,8 +1,8 @@
 //! The Services of the old ensemble lead to the new servers, too. Pure.
 //!
 //! A client Service gets another selector where that is possible: see `selectors.rs`. Every other one gets an
-//! EndpointSlice of ours beside those of Kubernetes. A new server has the host name of the old pod in it, so clients and
-//! old servers that know pods by name find it.
+//! EndpointSlice of ours beside those of Kubernetes. A new server has the host name of the old pod in it, so clients
+//! and old servers that know pods by name find it.
 
 use std::net::IpAddr;
 
@@ -10,10 +10,10 @@ use k8s_openapi::api::core::v1::{PodTemplateSpec, Service, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
+use quorate_crd::{ClientTlsMode, MigrationStatus};
 
 use super::MigrationSpec;
 use super::selectors::{Selector, new_have_majority};
-use crate::crd::{ClientTlsMode, MigrationStatus};
 use crate::ensemble::build::{client_ports, metadata};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;

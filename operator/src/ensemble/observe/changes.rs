@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, PodTemplateSpec};
+use quorate_crd::RESTARTED_AT_ANNOTATION;
 use serde_json::{Value, json};
 
 use crate::ensemble::build::{
     CONFIG_ANNOTATION, KNOWN_SETTINGS_ANNOTATION, KnownSettings, SERVER_CONTAINER,
     SETTINGS_ANNOTATION,
 };
-use crate::ensemble::validate::RESTARTED_AT_ANNOTATION;
 
 /// Fields of a pod, and where a person changes them.
 const FIELDS: [(&str, &str); 7] = [
@@ -125,11 +125,11 @@ fn holds(pod: &Value, template: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::Spread;
     use crate::ensemble::build::{Claims, ConfigHashes, build};
     use crate::ensemble::validate::ValidatedEnsemble;
     use crate::ensemble::zones::Zones;
     use crate::fixtures::valid;
+    use quorate_crd::Spread;
 
     fn set(ensemble: &ValidatedEnsemble, known: &KnownSettings) -> StatefulSet {
         let config_hashes = ConfigHashes {

@@ -49,8 +49,8 @@ impl Prunable {
     }
 }
 
-/// What is there of the ensemble and not wanted: of zones without observers and listeners that went, budgets that would pin a
-/// single voter, and a policy that was switched off.
+/// What is there of the ensemble and not wanted: of zones without observers and listeners that went, budgets that would
+/// pin a single voter, and a policy that was switched off.
 pub(super) fn to_prune(
     ensemble: &ValidatedEnsemble,
     sets: &[StatefulSet],
@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(gone.len(), 1);
         assert_eq!(gone[0].kind, PrunableKind::NetworkPolicy);
         assert_eq!(to_prune(&ensemble, &[], &[], &[], &foreign), []);
-        ensemble.network = Some(crate::crd::NetworkAccess {
+        ensemble.network = Some(quorate_crd::NetworkAccess {
             enabled: true,
             client_from: Vec::new(),
             metrics_from: Vec::new(),

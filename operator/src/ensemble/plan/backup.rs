@@ -1,8 +1,9 @@
 //! The pod of the backup, and that of the first voter after it has restored one.
 
+use quorate_crd::condition_type;
+
 use super::conditions::{Condition, ConditionStatus};
 use super::{RestartReason, Step};
-use crate::crd::condition_type;
 use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::Servers;
 use crate::ensemble::observe::Observed;

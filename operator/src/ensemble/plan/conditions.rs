@@ -6,13 +6,14 @@ mod progress;
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::condition_type;
 
+use self::ConditionStatus::{False, True, Unknown};
 use self::faults::is_unready;
 use super::{
     Forming, Growth, Observers, PROGRESS_DEADLINE_S, Quorum, Rollout, START_GRACE_S, Scaling,
     Settings, Step, seconds_since, serves,
 };
-use crate::crd::condition_type;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::{backup, certificates};
@@ -92,12 +93,12 @@ pub(super) fn at_rest(conditions: &[Condition]) -> bool {
     conditions.iter().all(|condition| match condition.kind {
         condition_type::READY
         | condition_type::QUORUM_AVAILABLE
-        | condition_type::CERTIFICATES_VALID => condition.status == ConditionStatus::True,
+        | condition_type::CERTIFICATES_VALID => condition.status == True,
         // How the voters are spread is as it is.
         condition_type::DISRUPTION_SAFE | condition_type::ZONE_FAULT_TOLERANT => true,
         // The servers are well without a backup.
         condition_type::BACKUP_HEALTHY => true,
-        _ => condition.status == ConditionStatus::False,
+        _ => condition.status == False,
     })
 }
 
@@ -136,16 +137,16 @@ impl Facts<'_> {
             // No count of followers here: it would rewrite the status at every restart.
             let pod = self.pod_of(leader);
             return condition(
-                ConditionStatus::True,
+                True,
                 "QuorumHealthy",
                 format!("{pod} is the leader, with a quorum"),
             );
         }
         if let Forming::Waits(why) = self.forming {
-            return condition(ConditionStatus::False, "Forming", self.with_faults(why));
+            return condition(False, "Forming", self.with_faults(why));
         }
         if let Some(lost) = self.data_lost() {
-            return condition(ConditionStatus::False, DATA_LOST, lost);
+            return condition(False, DATA_LOST, lost);
         }
         let ready = self.called_ready();
         if self.quorum.answered < needed && ready >= needed {
@@ -154,7 +155,7 @@ impl Facts<'_> {
                  check network policies between the operator and the pods",
                 self.quorum.answered
             );
-            return condition(ConditionStatus::Unknown, "MembersUnreachable", message);
+            return condition(Unknown, "MembersUnreachable", message);
         }
         if self.quorum.answered < needed {
             let message = format!(
@@ -162,10 +163,10 @@ impl Facts<'_> {
                 self.quorum.answered,
                 self.missing_text()
             );
-            return condition(ConditionStatus::False, "VotersMissing", message);
+            return condition(False, "VotersMissing", message);
         }
         condition(
-            ConditionStatus::False,
+            False,
             "NoLeader",
             format!(
                 "{} of {all} voters answer, but there is no leader with a quorum",
@@ -197,19 +198,15 @@ impl Facts<'_> {
             Condition::new(condition_type::READY, status, reason, message)
         };
         let (serving, all) = (self.serving(), self.voters());
-        if quorum.status != ConditionStatus::True {
-            return condition(
-                ConditionStatus::False,
-                quorum.reason,
-                quorum.message.clone(),
-            );
+        if quorum.status != True {
+            return condition(False, quorum.reason, quorum.message.clone());
         }
         if serving < all {
             let message = format!(
                 "{serving} of {all} voters serve clients; {}",
                 self.missing_text()
             );
-            return condition(ConditionStatus::False, "VotersNotServing", message);
+            return condition(False, "VotersNotServing", message);
         }
         let called_ready = self.called_ready();
         if called_ready < all {
@@ -222,11 +219,7 @@ impl Facts<'_> {
                  the client Service: waiting for the readiness probes of {}",
                 unready.join(", ")
             );
-            return condition(
-                ConditionStatus::False,
-                "VotersNotReady",
-                self.with_faults(&message),
-            );
+            return condition(False, "VotersNotReady", self.with_faults(&message));
         }
         let wanted = self.ensemble.replicas;
         match (self.rollout, self.scaling) {
@@ -242,33 +235,29 @@ impl Facts<'_> {
                         };
                         let message =
                             format!("all {all} voters{observers} serve clients and match the spec");
-                        condition(ConditionStatus::True, "Converged", message)
+                        condition(True, "Converged", message)
                     })
             }
             (Rollout::Done, Scaling::Up { .. }) => {
                 let message = format!("{all} voters serve clients, and the spec wants {wanted}");
-                condition(ConditionStatus::False, "ScalingUp", message)
+                condition(False, "ScalingUp", message)
             }
             (Rollout::Done, Scaling::Replacing { number, .. }) => {
                 let message = format!("{} to be replaced", counted(*number, "voter"));
-                condition(ConditionStatus::False, "ReplacingVoter", message)
+                condition(False, "ReplacingVoter", message)
             }
             (Rollout::Done, Scaling::Down { .. }) => {
                 let message = format!("{all} voters serve clients, and the spec wants {wanted}");
-                condition(ConditionStatus::False, "ScalingDown", message)
+                condition(False, "ScalingDown", message)
             }
             (Rollout::ObjectsPending, _) => {
                 let message = "all voters serve clients; writing the new spec to the StatefulSet and other \
                                objects";
-                condition(
-                    ConditionStatus::False,
-                    "UpdatingObjects",
-                    message.to_owned(),
-                )
+                condition(False, "UpdatingObjects", message.to_owned())
             }
             (Rollout::Outdated { ids, .. }, _) => {
                 let message = format!("{} of {all} voters still run with the old spec", ids.len());
-                condition(ConditionStatus::False, "RollingOut", message)
+                condition(False, "RollingOut", message)
             }
         }
     }
@@ -281,18 +270,14 @@ impl Facts<'_> {
         let observers = self.observers;
         if observers.objects_pending {
             let message = "writing the StatefulSets of observers".to_owned();
-            return Some(condition(
-                ConditionStatus::False,
-                "UpdatingObjects",
-                message,
-            ));
+            return Some(condition(False, "UpdatingObjects", message));
         }
         if observers.outdated > 0 {
             let message = format!(
                 "{} of {} observers still run with the old spec",
                 observers.outdated, observers.wanted
             );
-            return Some(condition(ConditionStatus::False, "RollingOut", message));
+            return Some(condition(False, "RollingOut", message));
         }
         if observers.serving < observers.wanted {
             let message = format!(
@@ -301,15 +286,11 @@ impl Facts<'_> {
                 observers.wanted,
                 self.missing_text()
             );
-            return Some(condition(
-                ConditionStatus::False,
-                "ObserversNotServing",
-                message,
-            ));
+            return Some(condition(False, "ObserversNotServing", message));
         }
         (observers.to_prune > 0).then(|| {
             let message = format!("{} to remove", counted(observers.to_prune, "observer"));
-            condition(ConditionStatus::False, "ScalingDown", message)
+            condition(False, "ScalingDown", message)
         })
     }
 
@@ -318,48 +299,39 @@ impl Facts<'_> {
             Condition::new(condition_type::DEGRADED, status, reason, message)
         };
         // What the operator makes itself is there after its next look.
-        let bad =
-            certificates.filter(|c| c.status != ConditionStatus::True && c.reason != "Issuing");
+        let bad = certificates.filter(|c| c.status != True && c.reason != "Issuing");
         if let Some(bad) = bad {
-            return condition(ConditionStatus::True, bad.reason, bad.message.clone());
+            return condition(True, bad.reason, bad.message.clone());
         }
         if quorum.reason == DATA_LOST {
-            return condition(ConditionStatus::True, DATA_LOST, quorum.message.clone());
+            return condition(True, DATA_LOST, quorum.message.clone());
         }
         if self.observed.voters.values().any(|voter| voter.crashing) {
-            return condition(ConditionStatus::True, "VoterCrashing", self.missing_text());
+            return condition(True, "VoterCrashing", self.missing_text());
         }
         if self.observed.servers().any(|(_, server)| server.crashing) {
-            return condition(
-                ConditionStatus::True,
-                "ObserverCrashing",
-                self.missing_text(),
-            );
+            return condition(True, "ObserverCrashing", self.missing_text());
         }
         if let Some(replaced) = self.replaced() {
-            return condition(ConditionStatus::True, "VoterReplaced", replaced);
+            return condition(True, "VoterReplaced", replaced);
         }
         if self.stalled().is_some() {
-            return condition(
-                ConditionStatus::True,
-                "DeadlineExceeded",
-                self.missing_text(),
-            );
+            return condition(True, "DeadlineExceeded", self.missing_text());
         }
         if let Some(fault) = self.fault() {
             return fault;
         }
         if self.observed.voters.values().any(|voter| voter.restoring) {
             let message = "a backup is being restored".to_owned();
-            return condition(ConditionStatus::False, "AsExpected", message);
+            return condition(False, "AsExpected", message);
         }
         let created = self.observed.voter_set.as_ref().and_then(|set| set.created);
         let grown = self.is_older(created, START_GRACE_S);
-        if grown && quorum.status == ConditionStatus::Unknown {
-            return condition(ConditionStatus::True, quorum.reason, quorum.message.clone());
+        if grown && quorum.status == Unknown {
+            return condition(True, quorum.reason, quorum.message.clone());
         }
-        if grown && quorum.status == ConditionStatus::False {
-            return condition(ConditionStatus::True, "QuorumLost", quorum.message.clone());
+        if grown && quorum.status == False {
+            return condition(True, "QuorumLost", quorum.message.clone());
         }
         let late = |server: &ServerPod| {
             // Ready and yet silent: then the way from the operator to the pod is what is wrong.
@@ -368,29 +340,15 @@ impl Facts<'_> {
             silent || is_unready(server, self.now)
         };
         if self.observed.voters.values().any(late) {
-            return condition(
-                ConditionStatus::True,
-                "VotersUnavailable",
-                self.missing_text(),
-            );
+            return condition(True, "VotersUnavailable", self.missing_text());
         }
         if self.observed.servers().any(|(_, server)| late(server)) {
-            return condition(
-                ConditionStatus::True,
-                "ObserversUnavailable",
-                self.missing_text(),
-            );
+            return condition(True, "ObserversUnavailable", self.missing_text());
         }
         let small = self
             .settings(condition_type::DEGRADED)
             .or_else(|| self.volumes(condition_type::DEGRADED));
-        small.unwrap_or_else(|| {
-            condition(
-                ConditionStatus::False,
-                "AsExpected",
-                "nothing is wrong".to_owned(),
-            )
-        })
+        small.unwrap_or_else(|| condition(False, "AsExpected", "nothing is wrong".to_owned()))
     }
 
     /// What to do about voters that others stand in for.

@@ -43,8 +43,8 @@ pub(super) fn plan(
     }
 }
 
-/// The ensemble as it is once somebody leads, or its migration is finished: its beginning is over, and its pods need nothing any more that they began
-/// with.
+/// The ensemble as it is once somebody leads, or its migration is finished: its beginning is over, and its pods need
+/// nothing any more that they began with.
 pub(super) fn begun(ensemble: &ValidatedEnsemble, observed: &Observed) -> ValidatedEnsemble {
     let mut ensemble = ensemble.clone();
     ensemble.formation.complete |= match ensemble.migration {

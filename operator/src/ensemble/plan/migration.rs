@@ -9,13 +9,13 @@ mod voters;
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 
 use self::voters::Voters;
 use super::{
     Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, recovery, rollout,
     seconds_since, serves, settings,
 };
-use crate::crd::{MigrationStage, MigrationState, MigrationStatus};
 use crate::ensemble::build::{self, Claims, Servers};
 use crate::ensemble::certificates;
 use crate::ensemble::migration::MigrationSpec;

@@ -1,9 +1,10 @@
 //! How long it waits for what, and how far behind somebody may be: to the second and to the proposal.
 
+use quorate_crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE};
+
 use super::regressions::{formed, with_joiner};
 use super::tests::{condition, said, without_data};
 use super::*;
-use crate::crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE};
 use crate::ensemble::observe::Fault;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers};
 

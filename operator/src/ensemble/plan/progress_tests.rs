@@ -1,9 +1,10 @@
 //! What people and the loop are told while something is under way: the reasons of Ready and Progressing, the
 //! operation in the status, and when the next look is.
 
+use quorate_crd::condition_type::{PROGRESSING, READY};
+
 use super::tests::{condition, without_data};
 use super::*;
-use crate::crd::condition_type::{PROGRESSING, READY};
 use crate::fixtures::{healthy, now, valid, valid_with_observers};
 use crate::members::History;
 

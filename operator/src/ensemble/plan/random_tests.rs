@@ -19,11 +19,11 @@ mod world;
 
 use dice::Dice;
 use mutants::Mutant;
+use quorate_crd::condition_type;
 use world::{SetVersion, World};
 
 use super::formation::begun;
 use super::{Plan, Step, plan_towards};
-use crate::crd::condition_type;
 use crate::ensemble::build::Servers;
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;

@@ -6,13 +6,14 @@
 
 use std::collections::BTreeSet;
 
+use quorate_crd::Recovery;
+use quorate_crd::recovery_request::{Request, parse_zxid};
+
 use super::data::{self, Voters};
 use super::quorum::report_of;
 use super::{Quorum, RestartReason, Step};
-use crate::crd::Recovery;
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{Observed, ServerPod};
-use crate::ensemble::recovery::{Request, parse_zxid};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, History, MemberReport};
 

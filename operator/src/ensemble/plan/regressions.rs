@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{Affinity, LocalObjectReference, Toleration};
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-
-use super::*;
-use crate::crd::condition_type::{PROGRESSING, QUORUM_AVAILABLE};
-use crate::crd::{
+use quorate_crd::condition_type::{PROGRESSING, QUORUM_AVAILABLE};
+use quorate_crd::{
     Backup, BackupVolume, ClientTls, ClientTlsMode, Ephemeral, Listener, ListenerServers,
     ListenerTls, ListenerType, NetworkAccess, ObserverStorage, ObserverZone, Observers, PeerTls,
     PeerTlsMode, Retention, Spread, Storage, Template, Tls, Updates, Volumes, Voters, ZkEnsemble,
     ZkEnsembleSpec,
 };
+
+use super::*;
 use crate::ensemble::build::{self, Claims, Servers};
 use crate::ensemble::validate::validate;
 use crate::ensemble::zones::Zones;
@@ -318,7 +318,7 @@ fn restart_on_demand_is_a_rollout_of_its_own() {
         build::template_fingerprint(&ensemble, Servers::Voters, &build::ConfigHashes::default())
     };
     let before = template(&object);
-    let key = crate::ensemble::validate::RESTARTED_AT_ANNOTATION;
+    let key = quorate_crd::RESTARTED_AT_ANNOTATION;
     let annotations = object.metadata.annotations.get_or_insert_default();
     annotations.insert(key.to_owned(), "2026-11-30".to_owned());
     let after = template(&object);
@@ -351,7 +351,7 @@ const CHANGES: [fn(&mut ZkEnsembleSpec); 46] = [
     |spec| spec.voters.replicas = 5,
     |spec| spec.voters.storage.size = "2Gi".to_owned(),
     |spec| spec.voters.storage.storage_class_name = Some("fast".to_owned()),
-    |spec| spec.voters.resources = Some(crate::crd::Resources::default()),
+    |spec| spec.voters.resources = Some(quorate_crd::Resources::default()),
     |spec| drop(spec.config.insert("snapCount".to_owned(), "7".to_owned())),
     |spec| spec.voters.spread = Spread::Required,
     |spec| {
@@ -400,7 +400,7 @@ const CHANGES: [fn(&mut ZkEnsembleSpec); 46] = [
     |spec| observers(spec).replicas = 2,
     |spec| zone(spec).name = "b".to_owned(),
     |spec| zone(spec).min_replicas = 1,
-    |spec| observers(spec).resources = Some(crate::crd::Resources::default()),
+    |spec| observers(spec).resources = Some(quorate_crd::Resources::default()),
     |spec| {
         let priority_class_name = Some("low".to_owned());
         observers(spec).template = Some(Template {

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_crd::condition_type;
+
 use super::conditions::{Condition, ConditionStatus, Facts};
-use crate::crd::condition_type;
 
 impl Facts<'_> {
     /// Whether one voter may leave now without a loss of the quorum.
@@ -101,10 +102,10 @@ impl Facts<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::crd::condition_type::{DISRUPTION_SAFE, ZONE_FAULT_TOLERANT};
     use crate::ensemble::observe::Observed;
     use crate::ensemble::plan::plan;
     use crate::fixtures::{healthy, now, valid};
+    use quorate_crd::condition_type::{DISRUPTION_SAFE, ZONE_FAULT_TOLERANT};
 
     #[track_caller]
     fn check(replicas: i32, change: impl FnOnce(Observed) -> Observed, kind: &str, expected: &str) {

@@ -9,14 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_admin::RUNTIME_KEYS;
+use quorate_crd::{bare, condition_type, operation_type};
 
 use super::conditions::{Condition, ConditionStatus, Facts, shorten};
 use super::seconds_since;
-use crate::crd::{bare, condition_type, operation_type};
 use crate::ensemble::backup::BACKUP_ID;
-use crate::ensemble::build::{
-    ConfigHashes, RUNTIME_KEYS, Servers, settings_revision, template_fingerprint,
-};
+use crate::ensemble::build::{ConfigHashes, Servers, settings_revision, template_fingerprint};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::ReportedSettings;
@@ -42,8 +41,8 @@ impl Settings {
     }
 }
 
-/// The config hashes of all templates. One stays as it is while the servers from its template take settings while they run;
-/// that of an earlier operator only until something else changes its template.
+/// The config hashes of all templates. One stays as it is while the servers from its template take settings while they
+/// run; that of an earlier operator only until something else changes its template.
 pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
     let mut config_hashes = ConfigHashes::default();
     let mut keep =

@@ -1,10 +1,11 @@
 //! Tables of "observation in, step and conditions out".
 
-use super::*;
-use crate::crd::condition_type::{
+use quorate_crd::condition_type::{
     CERTIFICATES_VALID, DEGRADED, PROGRESSING, QUORUM_AVAILABLE, READY,
 };
-use crate::crd::{Day, Updates, Window};
+use quorate_crd::{Day, Updates, Window};
+
+use super::*;
 use crate::ensemble::observe::Fault;
 use crate::ensemble::validate::validate;
 use crate::fixtures::{defaults, ensemble, healthy, now, seconds_ago, valid, valid_with_tls};

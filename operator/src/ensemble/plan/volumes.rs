@@ -5,10 +5,10 @@
 //! it is.
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{Retention, condition_type};
 
 use super::conditions::{Condition, ConditionStatus, Facts, counted};
 use super::{Observers, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since};
-use crate::crd::{Retention, condition_type};
 use crate::ensemble::build::Claims;
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;

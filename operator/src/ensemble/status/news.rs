@@ -1,7 +1,8 @@
 //! What happened to servers without the operator's doing, once for each time: what the status said before is not
 //! news.
 
-use crate::crd::ZkEnsembleStatus;
+use quorate_crd::ZkEnsembleStatus;
+
 use crate::ensemble::observe::{Observed, ServerPod};
 
 /// Something that happened to a server.

@@ -121,7 +121,7 @@ fn refusal_keeps_what_was_known_and_says_why() {
         found.map(|condition| condition.status)
     };
     assert_eq!(of_certificates(&object), None);
-    let mode = crate::crd::ClientTlsMode::Allow;
+    let mode = quorate_crd::ClientTlsMode::Allow;
     object.spec.tls = Some(tls(mode, Default::default(), None));
     assert_eq!(of_certificates(&object).as_deref(), Some("Unknown"));
 }

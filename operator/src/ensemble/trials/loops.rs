@@ -9,6 +9,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ListParams, WatchParams};
 use kube::{Client, Resource};
+use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
 use super::World;
@@ -16,7 +17,6 @@ use super::api::client;
 use super::cluster::Cluster;
 use super::migrated::migrate;
 use super::scenario::{OPERATIONS, tell};
-use crate::crd::ZkEnsemble;
 use crate::failpoints::{Failpoints, Site};
 
 /// What the cache of one kind asks for.

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_admin::BackupPage;
+
 use super::cluster::Cluster;
 use super::old::Migration;
 use super::{World, clock};
 use crate::members::{
-    BackupReport, Beginning, Change, ConfigVersion, Credential, MemberReport, Members, OldReport,
-    Silence, Undone, VoteRequest,
+    Beginning, Change, ConfigVersion, Credential, MemberReport, Members, OldReport, Silence,
+    Undone, VoteRequest,
 };
 
 /// What is told of an operator that a server does not know.
@@ -72,12 +74,12 @@ impl Members for Connections {
         Ok(())
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupReport, Silence> {
+    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
         let asked = self.world.cluster().report(id_of(ip));
         asked.filter(|report| report.serving).ok_or_else(down)?;
-        Ok(BackupReport {
+        Ok(BackupPage {
             archived_at: Some(clock()),
-            ..BackupReport::default()
+            ..BackupPage::default()
         })
     }
 

@@ -1,5 +1,6 @@
 //! An ensemble is deleted and created again: it continues on the volumes that stayed.
 
+use quorate_crd::condition_type::DEGRADED;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
@@ -7,7 +8,6 @@ use super::scenario::{lease_runs_out, tell};
 use super::store::{target, text};
 use super::witness::Witness;
 use super::{NAME, World, clock};
-use crate::crd::condition_type::DEGRADED;
 use crate::ensemble::trials::refused_objects::condition;
 
 /// What Kubernetes deletes with an ensemble.

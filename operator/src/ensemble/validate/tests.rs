@@ -108,7 +108,7 @@ fn records_of_the_status_are_not_guessed() {
     object.status.as_mut().unwrap().formation = None;
     for (version, voters) in [("x", vec![1]), ("1", vec![]), ("1", vec![1, 32])] {
         let version = version.to_owned();
-        object.status.as_mut().unwrap().membership = Some(crate::crd::Membership {
+        object.status.as_mut().unwrap().membership = Some(quorate_crd::Membership {
             version,
             voters,
             lines: Vec::new(),

@@ -17,7 +17,8 @@ const EPOCH_GAP: u32 = 1 << 16;
 /// Java's servers take a zxid for a number with a sign.
 const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
 
-/// The epoch of a state that is restored from a backup whose highest zxid is `highest`; `None` if the epochs are used up.
+/// The epoch of a state that is restored from a backup whose highest zxid is `highest`; `None` if the epochs are used
+/// up.
 #[must_use]
 pub fn restored_epoch(highest: Zxid) -> Option<Epoch> {
     let epoch = highest.epoch().0.checked_add(EPOCH_GAP)?;

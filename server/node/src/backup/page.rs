@@ -8,36 +8,12 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use jiff::Timestamp;
+use quorate_admin::BackupPage;
 use quorate_backup::{Catalog, Proof};
-use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::error;
-
-/// The answer of `/v1/backup`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BackupPage {
-    /// Address of the backup.
-    pub url: String,
-    /// The last transaction in it.
-    pub archived_zxid: Option<String>,
-    /// When nothing was missing in it last.
-    pub archived_at: Option<Timestamp>,
-    /// Seconds since then: so much would be lost.
-    pub behind_seconds: u64,
-    /// The last transaction in the newest snapshot.
-    pub snapshot_zxid: Option<String>,
-    /// When the server wrote that snapshot.
-    pub snapshot_at: Option<Timestamp>,
-    /// Up to where the backup was last read back and found right.
-    pub proven_zxid: Option<String>,
-    /// When it was restored and compared.
-    pub proven_at: Option<Timestamp>,
-    /// What does not work at the moment.
-    pub error: Option<String>,
-}
 
 /// The state of the agent, for whoever asks.
 #[derive(Debug)]

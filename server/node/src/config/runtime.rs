@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_admin::RUNTIME_KEYS;
 use quorate_telemetry::{BadLevels, Levels};
 use zk_core::Credentials;
 
@@ -18,21 +19,6 @@ use super::monitoring;
 use super::reader::{Instead, Reader};
 use super::settings::{ms, to_usize};
 use super::zones::Zones;
-
-/// The keys, without `zookeeper.`; docs/configuration.md lists the same.
-const RUNTIME_KEYS: [&str; 11] = [
-    "4lw.commands.whitelist",
-    "DigestAuthenticationProvider.superDigest",
-    "clientTcpKeepAlive",
-    "fsync.warningthresholdms",
-    "maxClientCnxns",
-    "maxCnxns",
-    "nio.sessionlessCnxnTimeout",
-    "quorate.log.level",
-    "quorate.operatorDigest",
-    "quorate.zone",
-    "quorate.zone.N",
-];
 
 /// The name of the settings that the file has now.
 const REVISION: &str = "quorate.settings.revision";

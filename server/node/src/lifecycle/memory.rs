@@ -2,8 +2,8 @@
 //!
 //! The tree with its snapshot needs most, and grows by what people want to keep. What only waits, and what
 //! clients could pile up against each other, gets small parts: an eighth each for replies that are not read,
-//! for requests on their way in, and for watches, and less for sessions and the committed log. With all of them used up, more than half
-//! is left.
+//! for requests on their way in, and for watches, and less for sessions and the committed log. With all of them used
+//! up, more than half is left.
 
 use std::path::Path;
 use std::sync::LazyLock;

@@ -49,8 +49,8 @@ pub enum Ending {
     Restart,
 }
 
-/// Starts the program anew in this process, so that nothing of the old state is left and no container ends; returns only
-/// the error.
+/// Starts the program anew in this process, so that nothing of the old state is left and no container ends; returns
+/// only the error.
 #[must_use]
 pub fn again() -> std::io::Error {
     info!("starting again");

@@ -2,7 +2,8 @@
 
 use jiff::Timestamp;
 
-/// `Sun Nov 22 09:53:26 UTC 2026`, from ms since 1970. Beyond the year 9999, which only a damaged file has: that number.
+/// `Sun Nov 22 09:53:26 UTC 2026`, from ms since 1970. Beyond the year 9999, which only a damaged file has: that
+/// number.
 #[must_use]
 pub fn java_date(epoch_ms: i64) -> String {
     match Timestamp::from_millisecond(epoch_ms) {

@@ -1,9 +1,10 @@
 //! What is said of backups, and when the record of them is written anew.
 
+use quorate_admin::BackupPage;
+
 use super::*;
 use crate::ensemble::observe::Fault;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_backup};
-use crate::members::BackupReport;
 
 /// What is said after this change.
 fn said(change: impl FnOnce(&mut BackupPod)) -> (ConditionStatus, &'static str, String) {
@@ -15,7 +16,7 @@ fn said(change: impl FnOnce(&mut BackupPod)) -> (ConditionStatus, &'static str, 
 }
 
 /// The same where the agent says something else.
-fn reported(change: impl FnOnce(&mut BackupReport)) -> (ConditionStatus, &'static str, String) {
+fn reported(change: impl FnOnce(&mut BackupPage)) -> (ConditionStatus, &'static str, String) {
     said(|backup| change(backup.report.as_mut().unwrap()))
 }
 

@@ -1,8 +1,8 @@
 //! What is in the pods for backups, and in no others.
 
+use quorate_crd::{Bootstrap, FromBackup};
 use serde_json::{Value, json};
 
-use crate::crd::{Bootstrap, FromBackup};
 use crate::ensemble::build::{Claims, ConfigHashes, Resources, build};
 use crate::ensemble::validate::{ValidatedEnsemble, validate};
 use crate::ensemble::zones::Zones;

@@ -1,12 +1,14 @@
 //! When the pods that have to do with backups are restarted, and how an ensemble begins with one.
 
+use quorate_admin::BackupPage;
+
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::{RestartReason, Step, plan};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{
     healthy, now, seconds_ago, valid_from_backup, valid_with_backup, volume, voter,
 };
-use crate::members::{BackupReport, History};
+use crate::members::History;
 
 fn step(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let step = plan(ensemble, observed, now()).step;
@@ -35,9 +37,9 @@ fn an_ensemble_rests_without_a_healthy_backup_and_is_looked_at_sooner() {
     let ensemble = valid_with_backup();
     let mut observed = healthy(&ensemble, 1);
     let well = plan(&ensemble, &observed, now());
-    observed.backup.report = Some(BackupReport {
+    observed.backup.report = Some(BackupPage {
         error: Some("access denied".to_owned()),
-        ..BackupReport::default()
+        ..BackupPage::default()
     });
     let fails = plan(&ensemble, &observed, now());
     assert!(well.rests && fails.rests);
@@ -129,7 +131,7 @@ fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_win
         joining.created = Some(seconds_ago(5));
         observed.voters.insert(id, joining);
     }
-    ensemble.updates = crate::ensemble::windows::UpdateTimes::read(Some(&crate::crd::Updates {
+    ensemble.updates = crate::ensemble::windows::UpdateTimes::read(Some(&quorate_crd::Updates {
         paused: true,
         windows: Vec::new(),
     }))

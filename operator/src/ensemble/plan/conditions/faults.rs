@@ -1,9 +1,9 @@
 //! What is wrong with pods, in words, and what a person can do about it.
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{MemberState, condition_type};
 
 use super::{Condition, ConditionStatus, Facts, shorten};
-use crate::crd::{MemberState, condition_type};
 use crate::ensemble::build::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::ensemble::observe::{Fault, ServerPod};
 use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};

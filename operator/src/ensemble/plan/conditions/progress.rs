@@ -1,7 +1,8 @@
 //! What is being done, and what is awaited.
 
+use quorate_crd::{Operation, condition_type, operation_type};
+
 use super::{Condition, ConditionStatus, DATA_LOST, Facts, counted};
-use crate::crd::{Operation, condition_type, operation_type};
 use crate::ensemble::plan::{
     Forming, Growth, PROGRESS_DEADLINE_S, Rollout, Scaling, Settings, Step,
 };

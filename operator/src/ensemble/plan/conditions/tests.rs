@@ -1,6 +1,7 @@
 //! What people are told about pods that do not run, and what is no fault.
 
-use crate::crd::condition_type::{DEGRADED, READY};
+use quorate_crd::condition_type::{DEGRADED, READY};
+
 use crate::ensemble::observe::{Fault, Observed, ServerPod};
 use crate::ensemble::plan::plan;
 use crate::ensemble::plan::tests::condition;

@@ -1,12 +1,12 @@
 //! The conditions of an ensemble while it is migrated.
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{
+    MigrationStage, MigrationState, MigrationStatus, Operation, condition_type, operation_type,
+};
 
 use super::Next;
 use super::voters::Voters;
-use crate::crd::{
-    MigrationStage, MigrationState, MigrationStatus, Operation, condition_type, operation_type,
-};
 use crate::ensemble::certificates;
 use crate::ensemble::plan::{Condition, ConditionStatus, START_GRACE_S, seconds_since, serves};
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use quorate_crd::condition_type;
+
 use super::*;
-use crate::crd::condition_type;
 use crate::ensemble::migration::{OldPod, OldSet};
 use crate::ensemble::plan::random_tests::dice::Dice;
 use crate::ensemble::plan::tests::condition;

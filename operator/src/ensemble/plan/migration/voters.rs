@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::Next;
-use crate::crd::{
+use quorate_crd::{
     MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer,
 };
+
+use super::Next;
 use crate::ensemble::migration::MigrationSpec;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::quorum::{followed, report_of};

@@ -1,10 +1,11 @@
 //! Planners that do what others did, to their users' loss: the random tests must find each of them.
 
+use quorate_crd::Recovery;
+use quorate_crd::recovery_request::Request;
+
 use super::world::World;
-use crate::crd::Recovery;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::{Place, Plan, RestartReason, Step, plan_towards};
-use crate::ensemble::recovery::Request;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::History;
 

@@ -5,20 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_crd::recovery_request::Request;
+use quorate_crd::{Formation, Recovery};
 
 use super::dice::Dice;
 use super::observers::{self, Observers};
 use super::pods::Pod;
 use super::servers::{self, Disk};
 use super::volumes::{Volumes, gib};
-use crate::crd::{Formation, Recovery};
 use crate::ensemble::backup::Origin;
 use crate::ensemble::build::Servers;
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{BackupPod, Observed, ServerPod, ServerSet, SetIdentity};
 use crate::ensemble::observers::ObserverSpec;
 use crate::ensemble::plan::{Plan, Step};
-use crate::ensemble::recovery::Request;
 use crate::ensemble::validate::{VOTER_ID_MAX, ValidatedEnsemble};
 use crate::fixtures::valid;
 use crate::members::MemberReport;

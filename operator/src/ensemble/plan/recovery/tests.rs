@@ -1,5 +1,6 @@
+use quorate_crd::condition_type::QUORUM_AVAILABLE;
+
 use super::*;
-use crate::crd::condition_type::QUORUM_AVAILABLE;
 use crate::ensemble::plan::Plan;
 use crate::ensemble::plan::tests::{condition, without_data};
 use crate::fixtures::{healthy, now, valid};

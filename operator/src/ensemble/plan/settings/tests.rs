@@ -1,11 +1,11 @@
 //! What is concluded from what servers say about their settings.
 
 use super::*;
-use crate::crd::Operation;
 use crate::ensemble::plan::{Plan, plan as whole};
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers, valid_with_tls};
 use crate::members::ReportedRefusal;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_crd::Operation;
 
 /// An ensemble whose servers are as they were before this setting was changed.
 fn changed(ensemble: &ValidatedEnsemble, key: &str) -> (ValidatedEnsemble, Observed) {
@@ -321,7 +321,7 @@ fn pods_with_tls_of_an_earlier_operator_stay_until_something_else_changes_them()
 #[test]
 fn voters_that_must_be_spread_are_not_restarted_by_a_newer_operator() {
     let mut ensemble = valid(3);
-    ensemble.spread = crate::crd::Spread::Required;
+    ensemble.spread = quorate_crd::Spread::Required;
     let earlier = settings_revision(&ensemble);
     let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
     let template =

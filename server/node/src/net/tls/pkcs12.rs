@@ -1,4 +1,5 @@
-//! Key stores of type PKCS#12 (RFC 7292), as keytool and OpenSSL make them: of old with RC2 and Triple DES, now with AES.
+//! Key stores of type PKCS#12 (RFC 7292), as keytool and OpenSSL make them: of old with RC2 and Triple DES, now with
+//! AES.
 //!
 //! Source: `PKCS12KeyStore.engineLoad` of OpenJDK, for what belongs to a key and what is trusted. The crate bounds the
 //! iterations at a million. The MAC is checked before anything is decrypted.

@@ -87,10 +87,10 @@ pub async fn watch(contexts: Arc<Contexts>, context: Arc<ServerContext>, listene
                 last = Before::Changed(files);
                 continue;
             }
-            Look::Good(context) => {
-                let (subject, ends) = (for_log(&context.subject), time_text(context.not_after));
+            Look::Good(keys) => {
+                let (subject, ends) = (for_log(&keys.subject), time_text(keys.not_after));
                 info!("TLS: certificates renewed; this server uses {subject}, valid until {ends}");
-                contexts.replace(*context);
+                contexts.replace(*keys);
                 contexts.show_validity(listener.validity(&context.metrics));
                 context.metrics.tls_reloads.inc();
                 complained = None;

@@ -79,7 +79,7 @@ pub(super) fn map_schema(message: &str) -> Schema {
 mod tests {
     use serde_json::json;
 
-    use crate::crd::{Ephemeral, Resources, Storage};
+    use crate::{Ephemeral, Resources, Storage};
 
     #[test]
     fn numbers_are_quantities_as_in_a_pod() {

@@ -3,8 +3,8 @@
 use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
-use crate::crd::{Bootstrap, ZkEnsemble};
 use crate::fixtures::{backup, ensemble, from_backup};
+use crate::{Bootstrap, ZkEnsemble};
 
 #[track_caller]
 fn refused(object: &ZkEnsemble, part: &str) {

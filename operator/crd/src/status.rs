@@ -50,7 +50,7 @@ pub mod operation_type {
     pub const CHANGING_SETTINGS: &str = "ChangingSettings";
 
     /// All of them.
-    pub(crate) const ALL: [&str; 7] = [
+    pub const ALL: [&str; 7] = [
         FORMING,
         ROLLING_UPDATE,
         SCALING_UP,
@@ -61,7 +61,7 @@ pub mod operation_type {
     ];
 
     /// The type of this name, if it is one.
-    pub(crate) fn known(name: &str) -> Option<&'static str> {
+    pub fn known(name: &str) -> Option<&'static str> {
         ALL.into_iter().find(|kind| *kind == name)
     }
 }

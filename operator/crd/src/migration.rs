@@ -131,7 +131,7 @@ mod tests {
     use kube::core::cel::{validate_cel, validate_cel_update};
     use serde_json::{Value, json};
 
-    use crate::crd::ZkEnsemble;
+    use crate::ZkEnsemble;
     use crate::fixtures::{ensemble, from_backup};
 
     fn with(bootstrap: &Value, stage: Option<&str>) -> ZkEnsemble {

@@ -87,7 +87,7 @@ pub fn parse_zxid(text: &str) -> Option<u64> {
 }
 
 /// The text of the annotation as it is put on record: of one that is too long, the beginning.
-pub(super) fn clip(text: &str) -> String {
+pub fn clip(text: &str) -> String {
     text.chars().take(REQUEST_LEN_MAX).collect()
 }
 

@@ -4,11 +4,11 @@ use k8s_openapi::api::core::v1::Toleration;
 use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
-use crate::crd::{
+use crate::fixtures::{ensemble, issuer, listener, tls};
+use crate::{
     ClientTlsMode, GIVEN_PREFIXES, IssuerRef, Listener, ListenerTls, ListenerType, OWNED_KEYS,
     OWNED_PREFIXES, PeerTlsMode,
 };
-use crate::fixtures::{ensemble, issuer, listener, tls};
 
 #[track_caller]
 fn check_create(change: impl FnOnce(&mut ZkEnsemble), expected: Option<&str>) {
@@ -188,7 +188,7 @@ fn update_is_refused_with_what_to_do() {
 #[test]
 fn observers_that_cannot_be_are_refused() {
     let observers = |replicas: i32, zones: Vec<(&str, i32)>| {
-        let zone = |(name, min_replicas): (&str, i32)| crate::crd::ObserverZone {
+        let zone = |(name, min_replicas): (&str, i32)| crate::ObserverZone {
             name: name.to_owned(),
             min_replicas,
         };
@@ -224,10 +224,10 @@ fn observers_that_cannot_be_are_refused() {
     );
     let limited = |limit: &str| {
         let mut limited = observers(1, vec![("eu-1a", 0)]);
-        let ephemeral = crate::crd::Ephemeral {
+        let ephemeral = crate::Ephemeral {
             size_limit: Some(Quantity(limit.to_owned())),
         };
-        let storage = crate::crd::ObserverStorage { ephemeral };
+        let storage = crate::ObserverStorage { ephemeral };
         limited
             .iter_mut()
             .for_each(|o| o.storage = Some(storage.clone()));
@@ -479,7 +479,7 @@ fn listeners_that_nothing_comes_of_are_refused() {
 
 #[test]
 fn windows_that_are_none_are_refused() {
-    use crate::crd::{Day, Updates, Window};
+    use crate::{Day, Updates, Window};
     let with = |start: &str, duration: &str| {
         let window = Window {
             days: vec![Day::Monday],

@@ -19,6 +19,8 @@ mod chart_schema;
     reason = "the schema derive copies each struct into a private place"
 )]
 mod files;
+#[cfg(any(test, feature = "fixtures"))]
+pub mod fixtures;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
@@ -42,6 +44,7 @@ mod network;
 mod observers;
 mod quantities;
 mod recovery;
+pub mod recovery_request;
 mod reference;
 mod settings;
 #[expect(
@@ -94,3 +97,9 @@ pub use status::{
 pub use template::Template;
 pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, Tls};
 pub use updates::{Day, Updates, Window};
+
+/// Label with the name of the ensemble that an object belongs to.
+pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";
+
+/// Annotation of the ensemble: whenever its text changes, every server is restarted, one at a time.
+pub const RESTARTED_AT_ANNOTATION: &str = "quorate.dev/restartedAt";

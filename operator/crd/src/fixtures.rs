@@ -1,0 +1,110 @@
+//! Objects for tests, here and in the operator.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use crate::{
+    Backup, ClientTls, ClientTlsMode, Formation, FromBackup, IssuerRef, Listener, ListenerServers,
+    ListenerTls, ListenerType, PeerTls, PeerTlsMode, Spread, Storage, Tls, Voters, ZkEnsemble,
+    ZkEnsembleSpec, ZkEnsembleStatus,
+};
+
+/// An ensemble as the API server returns it.
+pub fn ensemble(replicas: i32) -> ZkEnsemble {
+    ZkEnsemble {
+        metadata: ObjectMeta {
+            name: Some("demo".to_owned()),
+            namespace: Some("default".to_owned()),
+            uid: Some("uid-of-demo".to_owned()),
+            generation: Some(1),
+            ..ObjectMeta::default()
+        },
+        spec: ZkEnsembleSpec {
+            image: None,
+            suspend: false,
+            voters: Voters {
+                replicas,
+                storage: Storage {
+                    size: "1Gi".to_owned(),
+                    storage_class_name: None,
+                },
+                resources: None,
+                spread: Spread::Preferred,
+                replace_unavailable_after: None,
+                template: None,
+            },
+            observers: None,
+            tls: None,
+            listeners: Vec::new(),
+            volumes: None,
+            backup: None,
+            bootstrap: None,
+            migration: None,
+            updates: None,
+            network_policy: None,
+            config: BTreeMap::new(),
+        },
+        status: Some(ZkEnsembleStatus {
+            formation: Some(Formation {
+                voters: u8::try_from(replicas).unwrap_or(0),
+                complete: true,
+            }),
+            ..ZkEnsembleStatus::default()
+        }),
+    }
+}
+
+/// TLS as a person writes it.
+pub fn tls(client: ClientTlsMode, peer: PeerTlsMode, secret_name: Option<&str>) -> Tls {
+    Tls {
+        client: ClientTls { mode: client },
+        peer: PeerTls { mode: peer },
+        secret_name: secret_name.map(str::to_owned),
+        issuer_ref: None,
+    }
+}
+
+/// An issuer of the cluster.
+pub fn issuer() -> IssuerRef {
+    IssuerRef {
+        name: "corp".to_owned(),
+        kind: "ClusterIssuer".to_owned(),
+        group: "cert-manager.io".to_owned(),
+    }
+}
+
+/// A listener within the cluster.
+pub fn listener() -> Listener {
+    Listener {
+        name: "edge".to_owned(),
+        kind: ListenerType::ClusterIP,
+        servers: ListenerServers::Voters,
+        tls: ListenerTls::Allow,
+        annotations: BTreeMap::new(),
+        source_ranges: Vec::new(),
+        host_names: Vec::new(),
+    }
+}
+
+/// A backup as a person writes it.
+pub fn backup() -> Backup {
+    Backup {
+        url: Some("s3://backups/demo".to_owned()),
+        volume: None,
+        credentials_secret_name: Some("demo-quorate-backup".to_owned()),
+        service_account_name: None,
+        encryption_key_secret_name: None,
+        keep_for: "14d".to_owned(),
+        snapshot_every: "24h".to_owned(),
+    }
+}
+
+/// What an ensemble begins with, as a person writes it.
+pub fn from_backup() -> FromBackup {
+    FromBackup {
+        url: Some("s3://backups/old".to_owned()),
+        credentials_secret_name: Some("old-quorate-backup".to_owned()),
+        ..FromBackup::default()
+    }
+}

@@ -1,0 +1,102 @@
+//! The names of the objects of an ensemble, and the DNS names of its pods.
+
+use quorate_crd::Listener;
+
+use super::build::DATA_VOLUME;
+use super::certificates::CertificateSource;
+use super::observers::ObserverGroup;
+use super::validate::ValidatedEnsemble;
+
+impl ValidatedEnsemble {
+    /// Name of the pod of a voter: its id is its ordinal plus one.
+    pub fn pod_of(&self, server_id: u8) -> String {
+        format!("{}-{}", self.voter_set_name(), server_id.saturating_sub(1))
+    }
+
+    /// The DNS name of that pod, by which the servers find each other.
+    pub fn host_of(&self, pod: &str) -> String {
+        format!("{pod}.{}", self.service_host(&self.peers_name()))
+    }
+
+    /// The whole DNS name of a Service.
+    pub fn service_host(&self, service: &str) -> String {
+        let (namespace, domain) = (&self.namespace, &self.cluster_domain);
+        format!("{service}.{namespace}.svc.{domain}")
+    }
+
+    /// Name of the voters' StatefulSet.
+    pub fn voter_set_name(&self) -> String {
+        format!("{}-voter", self.name)
+    }
+
+    /// Name of the StatefulSet of the observers in a zone, and of the Service for clients there.
+    pub fn observer_set_name(&self, zone: &str) -> String {
+        format!("{}-observer-{zone}", self.name)
+    }
+
+    /// Name of the pod of an observer.
+    pub fn observer_pod(&self, group: &ObserverGroup, server_id: u8) -> String {
+        let ordinal = server_id.saturating_sub(group.id_base);
+        format!("{}-{ordinal}", self.observer_set_name(&group.zone))
+    }
+
+    /// Name of the PodDisruptionBudget of the observers.
+    pub fn observer_budget_name(&self) -> String {
+        format!("{}-observer", self.name)
+    }
+
+    /// Name of the headless Service that gives each pod its DNS name.
+    pub fn peers_name(&self) -> String {
+        format!("{}-peers", self.name)
+    }
+
+    /// Name of the Service for clients.
+    pub fn client_name(&self) -> String {
+        format!("{}-client", self.name)
+    }
+
+    /// Name of the Service of a listener.
+    pub fn listener_name(&self, listener: &Listener) -> String {
+        format!("{}-listener-{}", self.name, listener.name)
+    }
+
+    /// Names of all Services that are wanted.
+    pub fn service_names(&self) -> Vec<String> {
+        let zones = self.observers.groups.iter();
+        let zones = zones.map(|group| self.observer_set_name(&group.zone));
+        let listeners = self.listeners.iter();
+        zones
+            .chain(listeners.map(|listener| self.listener_name(listener)))
+            .chain([self.peers_name(), self.client_name()])
+            .collect()
+    }
+
+    /// Name of the claim of a voter's volume.
+    pub fn claim_of(&self, server_id: u8) -> String {
+        format!("{DATA_VOLUME}-{}", self.pod_of(server_id))
+    }
+
+    /// Name of the NetworkPolicy around all servers.
+    pub fn network_policy_name(&self) -> String {
+        format!("{}-servers", self.name)
+    }
+
+    /// Name of the Secret with the certificate of the servers.
+    pub fn tls_secret_name(&self) -> String {
+        match &self.tls.source {
+            CertificateSource::Own => format!("{}-tls", self.name),
+            CertificateSource::Secret(name) => name.clone(),
+            CertificateSource::Issuer(_) => format!("{}-tls-issued", self.name),
+        }
+    }
+
+    /// Name of the Secret with the operator's own authority for the ensemble.
+    pub fn authority_secret_name(&self) -> String {
+        format!("{}-ca", self.name)
+    }
+
+    /// Name of the ConfigMap with `zoo.cfg`.
+    pub fn config_name(&self) -> String {
+        format!("{}-config", self.name)
+    }
+}
