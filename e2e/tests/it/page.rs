@@ -15,20 +15,29 @@ use quorate_e2e::pictures::SUPER_DIGEST;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
+/// Clients of these tests send no pings, and are silent for as long as a browser starts and works.
+const SESSION: Duration = Duration::from_secs(600);
+
+/// The line of `zoo.cfg` that allows such sessions.
+fn long_sessions() -> String {
+    format!("maxSessionTimeout={}", SESSION.as_millis())
+}
+
 /// Most bytes of an answer that are read.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 /// A server alone, whose super is `super:pw`, with further lines of configuration.
 fn alone_with(lines: &[&str]) -> Result<(Ensemble, Client, SocketAddr)> {
+    let lines = lines.iter().map(|line| (*line).to_owned());
     let settings = Settings {
-        extra: lines.iter().map(|line| (*line).to_owned()).collect(),
+        extra: lines.chain([long_sessions()]).collect(),
         properties: vec![SUPER_DIGEST.to_owned()],
         in_memory: true,
         ..Settings::default()
     };
     let mut ensemble = Ensemble::start(Kind::Quorate, 1, &settings)?;
     let server = ensemble.server(1)?;
-    let client = Client::connect(server.client_address(), LIMIT)?;
+    let client = Client::connect(server.client_address(), SESSION)?;
     let admin = server.admin_address();
     Ok((ensemble, client, admin))
 }

@@ -10,7 +10,7 @@ use quorate_e2e::peers::{Client, Ensemble, Kind, Settings, admin, wait_for};
 
 use serde_json::{Value, json};
 
-use super::{LIMIT, check_quiet, check_width, open};
+use super::{LIMIT, SESSION, check_quiet, check_width, long_sessions, open};
 use crate::shared;
 
 /// A change of leaders is on the page this long after it is in the server.
@@ -20,7 +20,7 @@ fn start() -> Result<Ensemble> {
     let zones = (1..=3).map(|id| format!("quorate.zone.{id}=zone-{id}"));
     let settings = Settings {
         extra: zones
-            .chain(["fsync.warningthresholdms=0".to_owned()])
+            .chain(["fsync.warningthresholdms=0".to_owned(), long_sessions()])
             .collect(),
         in_memory: true,
         ..Settings::default()
@@ -40,10 +40,10 @@ fn shows_leader(browser: &Browser, id: u8) -> Result<()> {
     Ok(())
 }
 
-fn pass_on(ensemble: &mut Ensemble, from: u8, to: u8) -> Result<()> {
+fn transfer_leadership(ensemble: &mut Ensemble, from: u8, to: u8) -> Result<()> {
     let leader = ensemble.server(from)?.admin_address();
     let successor = ensemble.server(to)?.admin_address();
-    admin::pass_on(leader, to, successor, LIMIT)
+    admin::transfer_leadership(leader, to, successor, LIMIT)
 }
 
 fn wait_role(address: SocketAddr, role: &str) -> Result<()> {
@@ -78,10 +78,10 @@ fn the_page_is_right_while_leaders_change() -> Result<()> {
     )?;
     browser.shows(&format!("[data-server=\"{leader}\"]"), "see the leader")?;
 
-    pass_on(&mut ensemble, leader, third)?;
+    transfer_leadership(&mut ensemble, leader, third)?;
     shows_leader(&browser, third)?;
     browser.shows("#election-table", "leadership transfer")?;
-    pass_on(&mut ensemble, third, here)?;
+    transfer_leadership(&mut ensemble, third, here)?;
     shows_leader(&browser, here)?;
     browser.shows("#zones", "Zone zone-3")?;
     for other in [leader, third] {
@@ -90,7 +90,7 @@ fn the_page_is_right_while_leaders_change() -> Result<()> {
     }
     ensure!(browser.text("#notice")?.is_empty());
 
-    pass_on(&mut ensemble, here, third)?;
+    transfer_leadership(&mut ensemble, here, third)?;
     ensemble.server(third)?.kill()?;
     let next = ensemble.leader()?;
     wait_role(admin, if next == here { "leader" } else { "follower" })?;
@@ -114,7 +114,7 @@ fn a_leader_with_clients_on_a_screen_of_any_width() -> Result<()> {
     let (address, admin) = (server.client_address(), server.admin_address());
     let mut clients = Vec::new();
     for n in 0..12 {
-        let mut client = Client::connect(address, LIMIT)?;
+        let mut client = Client::connect(address, SESSION)?;
         client.create(&format!("/n-{n}"), b"", PERSISTENT)?;
         clients.push(client);
     }
