@@ -101,7 +101,7 @@ fn make_history(ensemble: &mut Ensemble) -> Result<Vec<Client>> {
         if leader != target {
             let leader = ensemble.server(leader)?.admin_address();
             let successor = ensemble.server(target)?.admin_address();
-            admin::pass_on(leader, target, successor, LIMIT)?;
+            admin::transfer_leadership(leader, target, successor, LIMIT)?;
         }
     }
     let leader = ensemble.leader()?;

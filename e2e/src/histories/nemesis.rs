@@ -53,7 +53,7 @@ impl Nemesis<'_> {
                 12..=13 => self.cut_links()?,
                 14..=15 => self.slow()?,
                 16 => self.restart()?,
-                _ => self.pass_on()?,
+                _ => self.transfer_leadership()?,
             }
         }
         self.say("all is well again".to_owned());
@@ -190,7 +190,7 @@ impl Nemesis<'_> {
     }
 
     /// Asks the leader to transfer the leadership; it may refuse.
-    fn pass_on(&mut self) -> Result<()> {
+    fn transfer_leadership(&mut self) -> Result<()> {
         let Some(leader) = self.leader() else {
             return Ok(());
         };

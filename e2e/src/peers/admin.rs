@@ -63,7 +63,12 @@ pub fn transfer(address: SocketAddr, target: Option<u8>) -> Result<String> {
 ///
 /// # Errors
 /// When it does not within `limit`.
-pub fn pass_on(leader: SocketAddr, id: u8, successor: SocketAddr, limit: Duration) -> Result<()> {
+pub fn transfer_leadership(
+    leader: SocketAddr,
+    id: u8,
+    successor: SocketAddr,
+    limit: Duration,
+) -> Result<()> {
     wait_for("the leadership transfer", limit, || {
         let answer = transfer(leader, Some(id)).map_err(|e| e.to_string())?;
         let status = status(successor).map_err(|e| e.to_string())?;

@@ -31,7 +31,7 @@ pub struct RootKey {
 
 impl std::fmt::Debug for RootKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("MasterKey")
+        f.write_str("RootKey")
     }
 }
 

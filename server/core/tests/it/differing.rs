@@ -92,7 +92,7 @@ fn a_follower_that_differs_takes_the_state_of_its_leader() {
 }
 
 #[test]
-fn a_leader_that_differs_passes_on_the_lead_first() {
+fn a_leader_that_differs_transfers_the_leadership_first() {
     let (mut c, _) = with_wrong_data(3);
     let leader = c.leader().unwrap();
     c.transfer(leader, Some(3));
@@ -100,7 +100,7 @@ fn a_leader_that_differs_passes_on_the_lead_first() {
     assert_eq!(c.leader(), Some(3));
     ask(&mut c, 1, create("/b", 0));
     c.run(3000);
-    assert!(said(&c, "3: Outvoted { sid: Sid(3) }") && said(&c, "3: HandedOver"));
+    assert!(said(&c, "3: Outvoted { sid: Sid(3) }") && said(&c, "3: Transferred"));
     assert_ne!(c.leader(), Some(3));
     for sid in [1, 2, 3] {
         assert!(has(&data(&mut c, sid), RIGHT), "{sid}");

@@ -390,7 +390,7 @@ fn a_write_that_only_its_leader_had_is_made_once_under_the_next_and_no_client_le
 }
 
 #[test]
-fn the_lead_is_passed_on_without_an_election() {
+fn the_leadership_is_transferred_without_an_election() {
     let (mut c, conns) = three();
     c.trace.clear();
     c.transfer(3, None);
@@ -409,7 +409,7 @@ fn the_lead_is_passed_on_without_an_election() {
 }
 
 #[test]
-fn the_lead_is_passed_on_before_the_first_write_of_an_epoch_to_one_with_a_snapshot() {
+fn the_leadership_is_transferred_before_the_first_write_of_an_epoch_to_one_with_a_snapshot() {
     let (mut c, [.., three]) = three();
     c.send(3, three, 1, create("/a", 0));
     c.kill(1);
@@ -429,7 +429,7 @@ fn the_lead_is_passed_on_before_the_first_write_of_an_epoch_to_one_with_a_snapsh
 }
 
 #[test]
-fn a_leader_that_passed_on_the_lead_is_let_go_when_a_quorum_follows_without_it() {
+fn a_leader_that_transferred_the_leadership_is_let_go_when_a_quorum_follows_without_it() {
     let (mut c, _) = three();
     c.kill(1);
     c.transfer(3, None);

@@ -232,7 +232,7 @@ fn passes_on(s: &mut Scripted, to: i64) {
 }
 
 #[test]
-fn the_lead_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() {
+fn the_leadership_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() {
     let (mut s, [one, two]) = three();
     let client = s.client();
     s.ack(&[one, two]);
@@ -266,7 +266,7 @@ fn the_lead_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() 
 }
 
 #[test]
-fn the_lead_is_not_offered_while_something_is_not_committed() {
+fn the_leadership_is_not_offered_while_something_is_not_committed() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     let mut s = Setup::new(3, &five).start();
     let links = s.leads(&[info(1), info(2), info(4)]);
@@ -279,7 +279,7 @@ fn the_lead_is_not_offered_while_something_is_not_committed() {
 }
 
 #[test]
-fn the_lead_can_be_passed_on_before_anything_is_written() {
+fn the_leadership_can_be_transferred_before_anything_is_written() {
     let (mut s, [one, two]) = three();
     passes_on(&mut s, 2);
     assert_eq!(transfers(&mut s, two), [Transfer::Offer(Zxid::ZERO)]);
@@ -343,7 +343,7 @@ fn not_more_than_20_000_requests_wait_for_a_successor() {
 
 /// Where those who can follow at once are no quorum, an election is held that names the successor.
 #[test]
-fn the_lead_is_not_offered_where_a_quorum_knows_nothing_of_that() {
+fn the_leadership_is_not_offered_where_a_quorum_knows_nothing_of_that() {
     let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     let mut s = Setup::new(3, &five).start();
     let links = s.leads(&[older(1), info(2), older(4)]);

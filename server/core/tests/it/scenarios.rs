@@ -275,7 +275,7 @@ fn one_voter_elects_itself() {
 }
 
 #[test]
-fn the_lead_is_passed_on_to_a_follower_that_came_back_after_the_last_write() {
+fn the_leadership_is_transferred_to_a_follower_that_came_back_after_the_last_write() {
     let mut c = three();
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, create("/a", 0));

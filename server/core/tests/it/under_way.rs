@@ -191,7 +191,7 @@ fn a_new_epoch_begins_with_the_transaction_that_was_set_for_it() {
     for (counter, over) in [(1, 0), (2, 0), (3, 1)] {
         s.ack(&links);
         assert_eq!(s.peer.status().zxid_applied, z(1, counter));
-        assert_eq!(s.reported("HandedOver { to: Sid(3) }"), over, "{counter}");
+        assert_eq!(s.reported("Transferred { to: Sid(3) }"), over, "{counter}");
         s.asks(client, 1, create("/a", 0));
     }
 }

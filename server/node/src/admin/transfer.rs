@@ -48,7 +48,7 @@ pub(super) async fn post(
         .unwrap_or(DEADLINE_MS)
         .min(DEADLINE_MAX_MS);
     let patience = Duration::from_millis(deadline_ms);
-    let outcome = transfer::pass_on(&context, asked.target.map(Sid), patience).await;
+    let outcome = transfer::run(&context, asked.target.map(Sid), patience).await;
     let status = if outcome.is_ok() {
         StatusCode::OK
     } else {

@@ -23,7 +23,7 @@ const SETTLE_MAX: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// Why this server leads on, or that it is not known who does.
-pub async fn pass_on(context: &ServerContext, to: Option<Sid>, patience: Duration) -> Transfer {
+pub async fn run(context: &ServerContext, to: Option<Sid>, patience: Duration) -> Transfer {
     let mut outcomes = context.transfers.subscribe();
     outcomes.mark_unchanged();
     let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
@@ -60,7 +60,7 @@ pub async fn before_stop(context: &ServerContext) {
     if status.state != ServerState::Leading || status.standalone || status.learners.is_empty() {
         return;
     }
-    match pass_on(context, None, BEFORE_STOP).await {
+    match run(context, None, BEFORE_STOP).await {
         Ok(to) => info!("stopping: server {to} takes over the leadership"),
         Err(why) => {
             warn!("stopping without a leadership transfer: {why}");

@@ -199,7 +199,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "non_mtls_remote_conn_count",
         "src/observability/metrics.rs",
-        "plain_connections_are_told_apart",
+        "plain_connections_are_distinguished",
     ),
     (
         "outstanding_tls_handshake",

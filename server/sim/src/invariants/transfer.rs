@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lead_that_is_passed_on_too_early_is_found() {
+    fn a_transfer_that_is_too_early_is_found() {
         let (mut history, mut disks) = (history(3), Durability::default());
         let pass = |to, history: &History, disks: &Durability| {
             Transfers::default().passed_on(1, to, Epoch(1), history, disks)

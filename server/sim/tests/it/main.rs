@@ -21,7 +21,7 @@ fn config(seed: u64, servers: u8) -> RunConfig {
 #[track_caller]
 fn check(config: &RunConfig) -> Counts {
     let command = format!(
-        "quorate-sim --seed {} --servers {} --reconfigs {} --drills {} --operation {} --steps {}",
+        "./run replay {} --servers {} --reconfigs {} --drills {} --operation {} --steps {}",
         config.seed,
         config.servers.unwrap_or(3),
         config.reconfigs.unwrap_or_default(),
@@ -32,7 +32,7 @@ fn check(config: &RunConfig) -> Counts {
     println!("{command}");
     let report = run_seed(config);
     if let Some(violation) = report.violation {
-        panic!("{violation}\nreplay: {command} --trace");
+        panic!("{violation}\nreplay: {command}");
     }
     assert!(report.counts.writes > 0, "no write succeeded: {report:?}");
     report.counts

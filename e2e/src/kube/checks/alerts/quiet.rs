@@ -50,7 +50,7 @@ pub(in crate::kube::checks) fn planned_work_is_quiet(bench: &Bench<'_>) -> Resul
         bench.progress.say(&name);
         size(bench, &zones, *sizes, rounds).with_context(|| name.clone())?;
         load.wait_more(BETWEEN, DONE_LIMIT)?;
-        passed_on += pass_on(bench).with_context(|| name.clone())?;
+        passed_on += transfer_leadership(bench).with_context(|| name.clone())?;
         load.wait_more(BETWEEN, DONE_LIMIT)?;
         watch.nothing_at_all().context(name)?;
     }
@@ -83,7 +83,7 @@ fn size(
 }
 
 /// Transfers the leadership to each voter in turn, by the plugin; how many times.
-fn pass_on(bench: &Bench<'_>) -> Result<usize> {
+fn transfer_leadership(bench: &Bench<'_>) -> Result<usize> {
     let pods = bench.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
     let mut done = 0;
