@@ -96,6 +96,19 @@ fn version(server: &Server) -> u64 {
     u64::from_str_radix(version, 16).unwrap()
 }
 
+/// A server applies what the two others have logged, and can be killed before it has logged that itself.
+fn wait_in_log(data: &Path, path: &str) {
+    wait_for("the write in the log", || {
+        let mut files = fs::read_dir(data.join("version-2")).unwrap();
+        let found = files.any(|file| {
+            let file = file.unwrap();
+            file.file_name().to_string_lossy().starts_with("log.")
+                && String::from_utf8_lossy(&fs::read(file.path()).unwrap()).contains(path)
+        });
+        found.then_some(())
+    });
+}
+
 fn wipe(data: &Path) {
     fs::remove_dir_all(data).unwrap();
 }
@@ -122,6 +135,7 @@ fn one_server_goes_on_and_the_others_join_it_whatever_they_have() {
         .for_each(|server| drop(server.wait_serving()));
     write(&servers[0], "/before");
     wait_equal(&servers);
+    wait_in_log(&pods.home(1).join("data"), "/before");
     servers.into_iter().for_each(Server::kill);
     // The others go on without the first.
     let mut others = [2, 3].map(|id| pods.start(id, &all, ""));
