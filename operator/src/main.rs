@@ -32,7 +32,7 @@ use quorate_operator::read_again;
 use quorate_operator::scope::{self, Scope};
 use quorate_operator::traces::{ReconcileTraces, TracedMembers};
 use quorate_telemetry::traces::{Collector, Endpoint};
-use quorate_telemetry::{Levels, Log, LogFormat, Targets};
+use quorate_telemetry::{Levels, Log, LogFormat, MovedModules, Targets};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -233,7 +233,12 @@ fn start_log(json: bool) -> Log {
         true => LogFormat::Json,
         false => LogFormat::Text,
     };
-    Log::start(format, Targets::Shown, &Levels::info())
+    Log::start(
+        format,
+        Targets::Shown,
+        &Levels::info(),
+        MovedModules::default(),
+    )
 }
 
 async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! Which lines the log has, as people write it: `info,quorate_server::tls=debug`.
+//! Which lines the log has, as people write it: `info,quorate_server::net::tls=debug`.
 //!
 //! A part of the syntax of `EnvFilter`, checked more strictly. That takes `debgu` for the name of a module, and
 //! what is written of one module for the wish to hear of no other.
@@ -7,7 +7,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
-use tracing_subscriber::EnvFilter;
 
 /// Longest text, bytes.
 const LEN_MAX: usize = 1024;
@@ -17,23 +16,6 @@ const DIRECTIVES_MAX: usize = 32;
 
 /// The words for levels, quietest first.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-
-/// Folders of the server, with their modules. A directive may leave out the folder.
-const SERVER_FOLDERS: [(&str, &str); 4] = [
-    (
-        "net",
-        "client_port connect descriptors door election_port kerberos listen members messages nonce outbox peer_auth quorum_port resolve tls",
-    ),
-    (
-        "observability",
-        "audit calendar events flow history metrics repeated telemetry traces version",
-    ),
-    (
-        "lifecycle",
-        "dev memory peer_config reload serve shutdown transfer",
-    ),
-    ("driver", "query router"),
-];
 
 /// Levels that were checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,26 +50,6 @@ impl Levels {
     pub fn warn() -> Self {
         Self("warn".to_owned())
     }
-
-    /// The filter that lets these levels through.
-    #[must_use]
-    pub(crate) fn filter(&self) -> EnvFilter {
-        let directives: Vec<String> = self.0.split(',').map(with_folder).collect();
-        let builder = EnvFilter::builder().with_regex(false);
-        builder.parse_lossy(directives.join(","))
-    }
-}
-
-/// `quorate_server::tls=debug` means `quorate_server::net::tls=debug`.
-fn with_folder(directive: &str) -> String {
-    let whole = || {
-        let rest = directive.strip_prefix("quorate_server::")?;
-        let module = rest.split([':', '=']).next()?;
-        let has_it = |(_, modules): &(&str, &str)| modules.split(' ').any(|m| m == module);
-        let (folder, _) = SERVER_FOLDERS.into_iter().find(has_it)?;
-        Some(format!("quorate_server::{folder}::{rest}"))
-    };
-    whole().unwrap_or_else(|| directive.to_owned())
 }
 
 impl fmt::Display for Levels {
@@ -150,24 +112,6 @@ mod tests {
             read(" WARN , quorate_server::tls = Debug,zk_core=off"),
             Ok("warn,quorate_server::tls=debug,zk_core=off".to_owned())
         );
-        let levels: Levels = "warn,zk_core=off".parse().unwrap();
-        assert_eq!(levels.filter().to_string(), "zk_core=off,warn");
-    }
-
-    #[test]
-    fn the_folder_of_a_module_of_the_server_may_be_left_out() {
-        for (module, whole) in [
-            ("tls", "net::tls"),
-            ("tls::stores", "net::tls::stores"),
-            ("net::tls", "net::tls"),
-            ("disk", "disk"),
-        ] {
-            let levels: Levels = format!("warn,quorate_server::{module}=off")
-                .parse()
-                .unwrap();
-            let expected = format!("quorate_server::{whole}=off,warn");
-            assert_eq!(levels.filter().to_string(), expected);
-        }
     }
 
     #[test]

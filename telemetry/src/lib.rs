@@ -3,9 +3,11 @@
 
 mod levels;
 mod log;
+mod moved;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod traces;
 
 pub use levels::{BadLevels, Levels};
 pub use log::{InForce, Log, LogFormat, Source, Targets};
+pub use moved::MovedModules;

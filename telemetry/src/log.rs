@@ -12,6 +12,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 use crate::levels::Levels;
+use crate::moved::MovedModules;
 
 /// The variable with the levels that a process begins with.
 const VARIABLE: &str = "RUST_LOG";
@@ -77,6 +78,7 @@ struct Inner {
     format: LogFormat,
     /// What the process began with, as people write it.
     start: String,
+    moved: MovedModules,
     filter: reload::Handle<EnvFilter, Registry>,
     wishes: Mutex<Wishes>,
 }
@@ -98,15 +100,20 @@ struct Request {
 impl Log {
     /// Switches the log of the process on; to be called once. `RUST_LOG` goes before `default`.
     #[must_use]
-    pub fn start(format: LogFormat, targets: Targets, default: &Levels) -> Self {
+    pub fn start(
+        format: LogFormat,
+        targets: Targets,
+        default: &Levels,
+        moved: MovedModules,
+    ) -> Self {
         let wanted = std::env::var(VARIABLE).unwrap_or_default();
         let parsed = EnvFilter::builder().parse(&wanted);
-        let (start, filter, refused) = match parsed {
-            _ if wanted.trim().is_empty() => (default.to_string(), default.filter(), None),
-            Ok(filter) => (wanted, filter, None),
-            Err(e) => (default.to_string(), default.filter(), Some(e)),
+        let (start, refused) = match parsed {
+            _ if wanted.trim().is_empty() => (default.to_string(), None),
+            Ok(_) => (wanted, None),
+            Err(e) => (default.to_string(), Some(e)),
         };
-        let (log, filter) = Self::new(format, start, filter);
+        let (log, filter) = Self::new(format, start, moved);
         let lines = fmt::layer().with_writer(std::io::stderr);
         let lines = match format {
             LogFormat::Text => lines
@@ -128,13 +135,14 @@ impl Log {
     fn new(
         format: LogFormat,
         start: String,
-        filter: EnvFilter,
+        moved: MovedModules,
     ) -> (Self, reload::Layer<EnvFilter, Registry>) {
-        let (layer, filter) = reload::Layer::new(filter);
+        let (layer, filter) = reload::Layer::new(filter_of(&start, moved));
         let wishes = Mutex::default();
         let inner = Inner {
             format,
             start,
+            moved,
             filter,
             wishes,
         };
@@ -144,8 +152,8 @@ impl Log {
     /// A log that nobody reads, for tests of what needs one.
     #[must_use]
     pub fn unread() -> Self {
-        let levels = Levels::info();
-        Self::new(LogFormat::Text, levels.to_string(), levels.filter()).0
+        let levels = Levels::info().to_string();
+        Self::new(LogFormat::Text, levels, MovedModules::default()).0
     }
 
     /// Form of its lines.
@@ -232,12 +240,17 @@ impl Log {
 
     fn take(&self, wishes: &Wishes) {
         let InForce { levels, source, .. } = self.of(wishes);
-        let filter = EnvFilter::builder().parse_lossy(&levels);
+        let filter = filter_of(&levels, self.0.moved);
         info!("log levels ({}): {levels}", source.name());
         if let Err(e) = self.0.filter.reload(filter) {
             warn!("cannot change the log levels: {e}");
         }
     }
+}
+
+/// The filter for directives that were checked.
+fn filter_of(directives: &str, moved: MovedModules) -> EnvFilter {
+    EnvFilter::builder().parse_lossy(moved.translate(directives))
 }
 
 #[cfg(test)]
@@ -271,15 +284,36 @@ mod tests {
         text.parse().unwrap()
     }
 
-    #[test]
-    fn levels_change_while_lines_are_written() {
-        let start = levels("info");
-        let (log, filter) = Log::new(LogFormat::Text, start.to_string(), start.filter());
+    /// Returns the lines that `act` writes to a log which begins with the levels `start`.
+    fn lines_of(start: &str, act: impl FnOnce(&Log)) -> Lines {
+        let moved = MovedModules(&[("old", "current")]);
+        let (log, filter) = Log::new(LogFormat::Text, start.to_owned(), moved);
         let lines = Lines::default();
         let sink = lines.clone();
         let writer = fmt::layer().with_writer(move || sink.clone());
         let subscriber = tracing_subscriber::registry().with(filter).with(writer);
-        tracing::subscriber::with_default(subscriber, || {
+        tracing::subscriber::with_default(subscriber, || act(&log));
+        lines
+    }
+
+    #[test]
+    fn the_old_path_of_a_module_works_in_levels_of_every_source() {
+        let lines = lines_of("error,old=warn", |log| {
+            tracing::warn!(target: "current", "first");
+            tracing::info!(target: "current", "second");
+            log.set(Some(levels("error,old=info")));
+            tracing::info!(target: "current", "third");
+            let number = log.ask(levels("error,old=debug"), Duration::from_mins(1));
+            tracing::debug!(target: "current", "fourth");
+            log.end(number);
+        });
+        let seen = ["first", "second", "third", "fourth"].map(|word| lines.has(word));
+        assert_eq!(seen, [true, false, true, true]);
+    }
+
+    #[test]
+    fn levels_change_while_lines_are_written() {
+        let lines = lines_of("info", |log| {
             tracing::debug!("first");
             log.set(Some(levels("debug")));
             tracing::debug!("second");

@@ -12,7 +12,7 @@ use quorate_server::config::PodIdentity;
 use quorate_server::inspect::Inspect;
 use quorate_server::lifecycle::shutdown::exit_code;
 use quorate_server::lifecycle::{dev, serve};
-use quorate_server::observability::version;
+use quorate_server::observability::{log_targets, version};
 use quorate_server::{cli, inspect};
 use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 
@@ -49,7 +49,7 @@ impl Format {
             Self::Text => LogFormat::Text,
             Self::Json => LogFormat::Json,
         };
-        Log::start(format, Targets::Hidden, default)
+        Log::start(format, Targets::Hidden, default, log_targets::MOVED)
     }
 }
 

@@ -5,6 +5,7 @@ pub mod calendar;
 pub mod events;
 pub(crate) mod flow;
 pub mod history;
+pub mod log_targets;
 pub mod metrics;
 pub mod repeated;
 pub(crate) mod telemetry;

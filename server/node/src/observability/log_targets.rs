@@ -1,0 +1,55 @@
+//! Released names of the modules that log.
+
+use quorate_telemetry::MovedModules;
+
+/// Log levels may name a module without its folder.
+pub const MOVED: MovedModules = MovedModules(&[
+    (
+        "quorate_server::client_port",
+        "quorate_server::net::client_port",
+    ),
+    (
+        "quorate_server::election_port",
+        "quorate_server::net::election_port",
+    ),
+    (
+        "quorate_server::peer_auth",
+        "quorate_server::net::peer_auth",
+    ),
+    (
+        "quorate_server::quorum_port",
+        "quorate_server::net::quorum_port",
+    ),
+    ("quorate_server::tls", "quorate_server::net::tls"),
+    (
+        "quorate_server::audit",
+        "quorate_server::observability::audit",
+    ),
+    (
+        "quorate_server::events",
+        "quorate_server::observability::events",
+    ),
+    (
+        "quorate_server::metrics",
+        "quorate_server::observability::metrics",
+    ),
+    (
+        "quorate_server::traces",
+        "quorate_server::observability::traces",
+    ),
+    ("quorate_server::dev", "quorate_server::lifecycle::dev"),
+    (
+        "quorate_server::reload",
+        "quorate_server::lifecycle::reload",
+    ),
+    ("quorate_server::serve", "quorate_server::lifecycle::serve"),
+    (
+        "quorate_server::shutdown",
+        "quorate_server::lifecycle::shutdown",
+    ),
+    (
+        "quorate_server::transfer",
+        "quorate_server::lifecycle::transfer",
+    ),
+    ("quorate_server::router", "quorate_server::driver::router"),
+]);
