@@ -34,7 +34,7 @@ pub(super) fn peers(ensemble: &ValidatedEnsemble) -> Service {
 
 /// Sends clients to voters that are ready.
 pub(super) fn client(ensemble: &ValidatedEnsemble) -> Service {
-    let selector = labels::selected(ensemble, Role::Voter, None);
+    let selector = labels::voter_labels(ensemble);
     for_clients(ensemble, ensemble.client_name(), selector)
 }
 
@@ -47,7 +47,7 @@ pub(super) fn zone(ensemble: &ValidatedEnsemble, zone: &str) -> Service {
 /// Leads clients to the servers of a listener that are ready.
 pub(super) fn listener(ensemble: &ValidatedEnsemble, listener: &Listener) -> Service {
     let selector = match listener.servers {
-        ListenerServers::Voters => labels::selected(ensemble, Role::Voter, None),
+        ListenerServers::Voters => labels::voter_labels(ensemble),
         ListenerServers::Observers => labels::selected(ensemble, Role::Observer, None),
         ListenerServers::All => labels::all(ensemble),
     };
