@@ -42,7 +42,8 @@ unit filter="":
 
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":
-    cargo test --tests --manifest-path "$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)" {{ filter }}
+    manifest="$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)"; \
+    cargo test --tests --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" {{ filter }}
 
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
 sim seeds="1000":
