@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::BackupPage;
+use quorate_admin::status::SettingsPage;
 pub(crate) use quorate_crd::fixtures::{backup, ensemble, from_backup, issuer, listener, tls};
 use quorate_crd::{Bootstrap, ClientTlsMode, FromEnsemble, ObserverZone, Observers, PeerTlsMode};
 
@@ -18,8 +19,7 @@ use crate::ensemble::observers::ObserverGroup;
 use crate::ensemble::retained::Origin;
 use crate::ensemble::validate::{Defaults, ValidatedEnsemble, validate};
 use crate::members::{
-    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, ReportedSettings,
-    RootKey,
+    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, RootKey,
 };
 
 /// The present of all tests; everything in the fixtures is an hour older.
@@ -264,9 +264,9 @@ pub(crate) fn voter(
                 voters: members.clone(),
                 ..ReportedConfig::default()
             },
-            settings: Some(ReportedSettings {
+            settings: Some(SettingsPage {
                 revision: build::settings_revision(ensemble),
-                ..ReportedSettings::default()
+                ..SettingsPage::default()
             }),
             learners: learners
                 .map(|server_id| Learner {
@@ -274,6 +274,7 @@ pub(crate) fn voter(
                     voter: true,
                     synced: true,
                     lag: 0,
+                    ..Learner::default()
                 })
                 .collect(),
         }),

@@ -26,8 +26,7 @@ use self::http::{Question, exchange};
 pub use credential::{Credential, KEY_LEN, RootKey};
 pub use old::OldReport;
 pub use report::{
-    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration,
-    ReportedRefusal, ReportedRole, ReportedSettings,
+    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration, ReportedRole,
 };
 
 /// How long one server may take to tell its status: far above a round trip, below the interval of
@@ -313,10 +312,8 @@ mod tests {
     use super::*;
 
     /// A server that answers one request; returns what it was asked beside the outcome.
-    async fn answering<T>(
-        answer: &'static str,
-        ask: impl AsyncFnOnce(SocketAddr) -> T,
-    ) -> (String, T) {
+    async fn answering<T>(answer: &str, ask: impl AsyncFnOnce(SocketAddr) -> T) -> (String, T) {
+        let answer = answer.to_owned();
         let listener = TcpListener::bind((IpAddr::from([127, 0, 0, 1]), 0))
             .await
             .unwrap();
@@ -334,11 +331,9 @@ mod tests {
 
     #[tokio::test]
     async fn report_is_read_from_the_status() {
-        let answer = concat!(
-            "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close\r\n\r\n",
-            r#"{"serverId":2,"role":"leader","serving":true,"leader":2}"#,
-        );
-        let (asked, report) = answering(answer, report_of).await;
+        let page = serde_json::to_string(&report::tests::leader_page()).unwrap();
+        let answer = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{page}");
+        let (asked, report) = answering(&answer, report_of).await;
         assert!(asked.starts_with("GET /v1/status HTTP/1.1\r\n"));
         assert_eq!(report.unwrap().leader, Some(2));
     }

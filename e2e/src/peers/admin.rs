@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use quorate_admin::status::StatusPage;
 use serde::Deserialize;
 
 use super::wait_for;
@@ -15,36 +16,6 @@ const LIMIT: Duration = Duration::from_secs(3);
 
 /// Most bytes of an answer that are read.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
-
-/// What of the status the tests look at.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Status {
-    /// Its id.
-    pub server_id: i64,
-    /// leader, follower, observer, looking or standalone.
-    pub role: String,
-    /// Its current epoch.
-    pub epoch: u32,
-    /// Whether clients are served.
-    pub serving: bool,
-    /// The last transaction in the tree.
-    pub zxid_applied: String,
-    /// The last transaction in the log; empty where the server does not tell it.
-    #[serde(default)]
-    pub zxid_logged: String,
-    /// Digest of the tree as of that transaction.
-    pub digest: String,
-    /// The members, as it knows them.
-    pub config: Config,
-}
-
-/// The members that a server runs with.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct Config {
-    /// Ids of the voters, in order.
-    pub voters: Vec<i64>,
-}
 
 /// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
 ///
@@ -72,7 +43,7 @@ pub fn transfer_leadership(
     wait_for("the leadership transfer", limit, || {
         let answer = transfer(leader, Some(id)).map_err(|e| e.to_string())?;
         let status = status(successor).map_err(|e| e.to_string())?;
-        if status.role == "leader" && status.serving {
+        if status.leads() {
             return Ok(());
         }
         Err(format!("server {id} is {}: {answer}", status.role))
@@ -132,7 +103,7 @@ pub fn metrics(address: SocketAddr) -> Result<BTreeMap<String, String>> {
 ///
 /// # Errors
 /// When the server does not listen, or answers something else.
-pub fn status(address: SocketAddr) -> Result<Status> {
+pub fn status(address: SocketAddr) -> Result<StatusPage> {
     let request = "GET /v1/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
     let body = plain_http::body(address, request, LIMIT, ANSWER_LEN_MAX)?;
     serde_json::from_str(&body).with_context(|| format!("not a status: {body}"))

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use quorate_admin::status::{LearnerPage, MigrationPage, SettingsPage, StatusPage};
 use quorate_crd::MemberRole;
+use serde::Deserialize;
 use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
+use serde::de::value::{Error, StrDeserializer};
 
 /// Version of a membership: the zxid of the transaction that made it; 0 for the one that an
 /// ensemble began with.
@@ -25,53 +27,67 @@ impl ConfigVersion {
     }
 }
 
-impl<'de> Deserialize<'de> for ConfigVersion {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        Self::parse(&text).ok_or_else(|| D::Error::custom(format!("{text:?} is not a version")))
-    }
-}
-
 /// What a server says about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(try_from = "StatusPage<u8>")]
 pub struct MemberReport {
     /// Its own id.
     pub server_id: u8,
     /// A random text that each process of it has for itself.
-    #[serde(default, rename = "life")]
     pub instance_id: String,
     /// What it does.
     pub role: ReportedRole,
     /// Whether it serves clients.
     pub serving: bool,
     /// The server that it takes for the leader.
-    #[serde(default)]
     pub leader: Option<u8>,
     /// Its current epoch; 0 before the first election.
-    #[serde(default)]
     pub epoch: u32,
     /// Whether it has all that it ever acknowledged.
-    #[serde(default)]
     pub history: History,
     /// The last transaction in its log, `0x` and hexadecimal digits.
-    #[serde(default)]
     pub zxid_logged: String,
     /// The last transaction in the data that was restored for it and that it has not taken yet.
-    #[serde(default)]
     pub restored: Option<String>,
     /// The migration that it takes part in.
-    #[serde(default)]
     pub migration: Option<ReportedMigration>,
     /// The members, as it knows them.
-    #[serde(default)]
     pub config: ReportedConfig,
     /// Which settings are in force; `None`: it takes none while it runs.
-    #[serde(default)]
-    pub settings: Option<ReportedSettings>,
+    pub settings: Option<SettingsPage>,
     /// The learners as the leader sees them; empty elsewhere.
-    #[serde(default)]
     pub learners: Vec<Learner>,
+}
+
+impl TryFrom<StatusPage<u8>> for MemberReport {
+    type Error = Error;
+
+    fn try_from(page: StatusPage<u8>) -> Result<Self, Error> {
+        let config = page.config;
+        let version = ConfigVersion::parse(&config.version)
+            .ok_or_else(|| Error::custom(format!("{:?} is not a version", config.version)))?;
+        Ok(Self {
+            server_id: page.server_id,
+            instance_id: page.instance_id,
+            role: ReportedRole::deserialize(StrDeserializer::<Error>::new(&page.role))?,
+            serving: page.serving,
+            leader: page.leader,
+            epoch: page.epoch,
+            history: History::deserialize(StrDeserializer::<Error>::new(&page.history))?,
+            zxid_logged: page.zxid_logged,
+            restored: page.restored,
+            migration: page.migration,
+            config: ReportedConfig {
+                version,
+                voters: config.voters.into_iter().collect(),
+                proposed: config.proposed,
+                proposed_voters: config.proposed_voters.into_iter().collect(),
+                members: config.members,
+            },
+            settings: page.settings,
+            learners: page.learners,
+        })
+    }
 }
 
 impl MemberReport {
@@ -89,64 +105,21 @@ impl MemberReport {
 }
 
 /// A new server in a migration.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReportedMigration {
-    /// The id of the old server whose place it takes. Until it votes, it runs under another one.
-    pub server_id: u8,
-    /// Whether it votes, or will after a restart.
-    pub votes: bool,
-    /// The generation of the spec for which it has made it safe to start the old server.
-    #[serde(default)]
-    pub released: Option<i64>,
-    /// Why it cannot be counted on as a voter.
-    #[serde(default)]
-    pub problem: Option<String>,
-}
+pub type ReportedMigration = MigrationPage<u8>;
 
 /// The members as a server knows them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReportedConfig {
     /// Version of the config in force.
     pub version: ConfigVersion,
     /// Ids of the voters.
-    #[serde(default)]
     pub voters: BTreeSet<u8>,
     /// Whether another config is proposed and not in force yet.
-    #[serde(default)]
     pub proposed: bool,
     /// Ids of the voters in that one.
-    #[serde(default)]
     pub proposed_voters: BTreeSet<u8>,
     /// The lines of the config in force, one for each server.
-    #[serde(default)]
     pub members: Vec<String>,
-}
-
-/// Which of the settings that may change while a server runs are in force.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReportedSettings {
-    /// Their revision.
-    pub revision: String,
-    /// Why those that the server's file has now are not taken.
-    #[serde(default)]
-    pub refused: Option<ReportedRefusal>,
-    /// Keys whose new values wait for the next start.
-    #[serde(default)]
-    pub pending: Vec<String>,
-}
-
-/// Settings that a server does not take.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReportedRefusal {
-    /// Their revision, where it could be read.
-    #[serde(default)]
-    pub revision: Option<String>,
-    /// What is wrong with them.
-    pub error: String,
 }
 
 /// Whether a server has all that it ever acknowledged.
@@ -163,19 +136,7 @@ pub enum History {
 }
 
 /// One learner as its leader sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Learner {
-    /// The learner's id.
-    pub server_id: u8,
-    /// Whether it votes.
-    pub voter: bool,
-    /// Whether it is synchronized with the leader.
-    pub synced: bool,
-    /// Proposals that it has not acknowledged yet.
-    #[serde(default)]
-    pub lag: u64,
-}
+pub type Learner = LearnerPage<u8>;
 
 /// The role as the server names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -205,49 +166,69 @@ impl From<ReportedRole> for MemberRole {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use quorate_admin::status::ConfigPage;
+
     use super::*;
 
-    fn read(text: &str) -> MemberReport {
-        serde_json::from_str(text).unwrap()
+    /// The status of server 2, which leads.
+    pub(in crate::members) fn leader_page() -> StatusPage<u8> {
+        StatusPage {
+            server_id: 2,
+            role: "leader".into(),
+            leader: Some(2),
+            epoch: 3,
+            history: "whole".into(),
+            zxid_logged: "0x300000005".into(),
+            config: ConfigPage {
+                version: "200000001".into(),
+                voters: vec![1, 2, 3],
+                proposed: true,
+                proposed_voters: vec![1, 2],
+                ..ConfigPage::default()
+            },
+            ..StatusPage::default()
+        }
+    }
+
+    fn read(change: impl FnOnce(&mut StatusPage<u8>)) -> Result<MemberReport, Error> {
+        let mut page = leader_page();
+        change(&mut page);
+        page.try_into()
     }
 
     #[test]
     fn status_of_a_leader_is_read() {
-        let report = read(concat!(
-            r#"{"version":"0.1.0","serverId":2,"ensembleId":"u","role":"leader","#,
-            r#""phase":"broadcast","serving":true,"leader":2,"epoch":3,"#,
-            r#""zxidLogged":"0x300000005","history":"whole","#,
-            r#""config":{"version":"200000001","voters":[1,2,3],"observers":[],"proposed":true},"#,
-            r#""settings":{"revision":"0f","refused":{"revision":"1e","error":"zoo.cfg: bad"},"#,
-            r#""pending":["snapCount"]},"#,
-            r#""learners":[{"serverId":1,"voter":true,"synced":true,"lag":4}],"uptimeMs":12345}"#,
-        ));
+        let report = read(|_| ()).unwrap();
         assert_eq!((report.server_id, report.role), (2, ReportedRole::Leader));
         assert_eq!(report.config.version, ConfigVersion(0x2_0000_0001));
         assert_eq!(report.config.voters, BTreeSet::from([1, 2, 3]));
+        assert_eq!(report.config.proposed_voters, BTreeSet::from([1, 2]));
         assert!(report.config.proposed && !report.is_blank());
-        assert_eq!(report.learners.first().map(|l| l.lag), Some(4));
-        let settings = report.settings.unwrap();
-        assert_eq!(settings.revision, "0f");
-        assert_eq!(settings.pending, ["snapCount"]);
-        assert_eq!(settings.refused.unwrap().revision.as_deref(), Some("1e"));
+        let lost = read(|page| page.history = "lost".into()).unwrap();
+        assert_eq!(lost.history, History::Lost);
+    }
+
+    #[test]
+    fn unknown_words_are_refused_by_name() {
+        for refused in [
+            read(|page| page.role = "odd".into()),
+            read(|page| page.history = "odd".into()),
+            read(|page| page.config.version = "odd".into()),
+        ] {
+            assert!(refused.unwrap_err().to_string().contains("odd"));
+        }
     }
 
     #[test]
     fn blank_is_only_who_never_promised_anything() {
-        let with = |epoch: u32, zxid: &str| {
-            let text = format!(
-                r#"{{"serverId":1,"role":"looking","serving":false,"epoch":{epoch},
-                "zxidLogged":"{zxid}","history":"lost","config":{{"version":"0"}}}}"#
-            );
-            read(&text)
+        let is_blank = |epoch: u32, zxid: &str| {
+            let report = read(|page| (page.epoch, page.zxid_logged) = (epoch, zxid.into()));
+            report.unwrap().is_blank()
         };
-        assert!(with(0, "0x0").is_blank());
-        assert!(!with(1, "0x0").is_blank());
-        assert!(!with(0, "0x100000001").is_blank());
-        assert!(!with(0, "").is_blank(), "not told is not empty");
-        assert_eq!(with(0, "0x0").history, History::Lost);
-        assert_eq!(with(0, "0x0").settings, None, "it is an older server");
+        assert!(is_blank(0, "0x0"));
+        assert!(!is_blank(1, "0x0"));
+        assert!(!is_blank(0, "0x100000001"));
+        assert!(!is_blank(0, ""), "unknown is not empty");
     }
 }

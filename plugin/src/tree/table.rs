@@ -140,7 +140,7 @@ fn lag(lag: Lag) -> String {
     let txns = lag
         .txns
         .map_or_else(|| "older epoch".to_owned(), |txns| txns.to_string());
-    match lag.ms {
+    match lag.ms.filter(|ms| *ms > 0) {
         Some(ms) => format!("{txns} ({ms} ms)"),
         None => txns,
     }

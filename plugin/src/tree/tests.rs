@@ -48,8 +48,9 @@ fn observers_follow_and_lag() {
         .observers()
         .says(1, |said| said.zxid_applied = "0x500000010".into());
     let made = made.says(2, |said| {
-        said.learners[1].lag_txns = Some(3);
-        said.learners[1].lag_ms = Some(40);
+        said.learners[0].lag_txns = 2;
+        said.learners[1].lag_txns = 3;
+        said.learners[1].lag_ms = 40;
     });
     check("observers", &made, None);
 }

@@ -276,14 +276,13 @@ fn lag(report: &Report, leader: &Report) -> Option<Lag> {
         .learners
         .iter()
         .find(|learner| learner.server_id == report.server_id);
-    let ms = learner.and_then(|learner| learner.lag_ms);
-    if let Some(txns) = learner.and_then(|learner| learner.lag_txns) {
+    if let Some(learner) = learner {
         return Some(Lag {
-            txns: Some(txns),
-            ms,
+            txns: Some(learner.lag_txns),
+            ms: Some(learner.lag_ms),
         });
     }
     let (here, there) = (zxid(&report.zxid_applied)?, zxid(&leader.zxid_applied)?);
     let txns = (here >> 32 == there >> 32).then(|| there.saturating_sub(here));
-    Some(Lag { txns, ms })
+    Some(Lag { txns, ms: None })
 }

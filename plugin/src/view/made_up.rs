@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
+use quorate_admin::status::{ConfigPage, LearnerPage};
 use serde_json::{Value, json};
 
 use super::{Answer, Looked, View, assemble};
-use crate::report::{Config, Learner, Report};
+use crate::report::Report;
 
 /// An ensemble of three voters in three zones, in the namespace shop.
 #[derive(Clone)]
@@ -84,10 +85,10 @@ fn running(pod: &str, node: &str) -> Value {
 
 fn report(id: u8) -> Report {
     let leads = id == 2;
-    let learner = |server_id| Learner {
+    let learner = |server_id| LearnerPage {
         server_id,
         synced: true,
-        ..Learner::default()
+        ..LearnerPage::default()
     };
     Report {
         server_id: id,
@@ -97,10 +98,10 @@ fn report(id: u8) -> Report {
         history: "whole".into(),
         epoch: 5,
         zxid_applied: "0x500000012".into(),
-        config: Config {
+        config: ConfigPage {
             version: "100000002".into(),
             voters: vec![1, 2, 3],
-            proposed: false,
+            ..ConfigPage::default()
         },
         learners: if leads {
             vec![learner(1), learner(3)]

@@ -2,6 +2,7 @@
 
 mod backup;
 pub mod http;
+pub mod status;
 
 pub use backup::{BACKUP_PORT, BackupPage};
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
+use quorate_admin::status::MigrationPage;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
@@ -59,20 +60,6 @@ pub(crate) enum Refused {
     Barrier(#[from] CallError),
     #[error("{0}; repair the disk, and restart this server")]
     Disk(#[from] std::io::Error),
-}
-
-/// The migration in `/v1/status`.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MigrationPage {
-    /// The id of the old server whose place this one takes.
-    pub server_id: i64,
-    /// Whether it votes, or will after a restart. The old server must not run then.
-    pub votes: bool,
-    /// The generation of the last request that made it safe to start the old server.
-    pub released: Option<i64>,
-    /// Why it cannot be counted on as a voter.
-    pub problem: Option<String>,
 }
 
 /// What was asked of this process.

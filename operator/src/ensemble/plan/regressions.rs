@@ -53,6 +53,7 @@ pub(super) fn with_joiner(
         voter: false,
         synced: true,
         lag: 0,
+        ..Learner::default()
     });
     let set = observed.voter_set.as_mut().unwrap();
     set.voter_replicas = set.voter_replicas.max(id);

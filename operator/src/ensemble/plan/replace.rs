@@ -69,6 +69,7 @@ mod tests {
             voter: false,
             synced: true,
             lag: 0,
+            ..Learner::default()
         });
     }
 

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::RUNTIME_KEYS;
+use quorate_admin::status::SettingsPage;
 use quorate_crd::{bare, condition_type, operation_type};
 
 use super::conditions::{Condition, ConditionStatus, Facts, shorten};
@@ -18,7 +19,6 @@ use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::{ConfigHashes, Servers, settings_revision, template_fingerprint};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::ReportedSettings;
 
 /// How long servers may take, s: a kubelet brings a changed ConfigMap within two minutes.
 const TAKEN_WITHIN_S: i64 = 300;
@@ -105,7 +105,7 @@ fn takes_settings(pod: &ServerPod) -> bool {
     let Some(report) = &pod.report else {
         return true;
     };
-    let waits = |settings: &ReportedSettings| {
+    let waits = |settings: &SettingsPage| {
         let mut pending = settings.pending.iter();
         pending.any(|key| RUNTIME_KEYS.contains(&bare(key)))
     };
@@ -115,7 +115,7 @@ fn takes_settings(pod: &ServerPod) -> bool {
 /// What a server says.
 struct Said<'a> {
     pod: &'a ServerPod,
-    settings: &'a ReportedSettings,
+    settings: &'a SettingsPage,
     /// Whether its pod is from the template that is there.
     current: bool,
 }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque, hash_map::DefaultHasher};
 use std::hash::{Hash, Hasher};
 
+use quorate_admin::status::SettingsPage;
 use serde_json::{Value, json};
 
 use super::answers::Answers;
@@ -21,7 +22,6 @@ use crate::ensemble::plan::random_tests::servers::Servers;
 use crate::ensemble::validate::VOTER_ID_MAX;
 use crate::members::{
     ConfigVersion, Credential, History, MemberReport, ReportedConfig, ReportedRole,
-    ReportedSettings,
 };
 
 /// Seconds for which a pod that is deleted may stay.
@@ -319,9 +319,9 @@ impl Cluster {
         let settings = settings.filter(|_| self.take_settings);
         let report = self.report_of_role(id)?;
         Some(MemberReport {
-            settings: settings.map(|revision| ReportedSettings {
+            settings: settings.map(|revision| SettingsPage {
                 revision,
-                ..ReportedSettings::default()
+                ..SettingsPage::default()
             }),
             ..report
         })

@@ -40,7 +40,7 @@ pub static WAYS: &[Way] = &[
     .early(),
     METRICS,
     Way::get("/v1/status", Who::ANYONE, "role, zxids, members", |s| {
-        get(super::status).with_state(s.context())
+        get(super::status::status).with_state(s.context())
     })
     .early(),
     Way::get("/v1/log/level", Who::ANYONE, "shows the log levels", |s| {

@@ -7,12 +7,13 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_admin::status::VoterPage;
 use serde::Serialize;
 use zk_core::Mono;
 use zk_core::status::{ElectionCause, ElectionStatus};
 use zk_wire::Sid;
 
-use crate::admin::{ElectionPage, VoterPage};
+use crate::admin::election_page;
 
 /// Elections that are remembered.
 const ELECTIONS_MAX: usize = 100;
@@ -83,7 +84,7 @@ impl Election {
     ) -> Self {
         let votes = votes.map(|votes| {
             let at = Mono::from_ms(votes.since.as_ms().saturating_add(took_ms));
-            ElectionPage::new(votes, at)
+            election_page(votes, at)
         });
         Self {
             at_ms,

@@ -173,6 +173,7 @@ impl Servers {
                 voter: disk.known.voters.contains(other),
                 synced: true,
                 lag: 0,
+                ..Learner::default()
             };
             others.map(learner).collect()
         });

@@ -3,8 +3,8 @@
 use super::*;
 use crate::ensemble::plan::{Plan, plan as whole};
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers, valid_with_tls};
-use crate::members::ReportedRefusal;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_admin::status::RefusalPage;
 use quorate_crd::Operation;
 
 /// An ensemble whose servers are as they were before this setting was changed.
@@ -15,7 +15,7 @@ fn changed(ensemble: &ValidatedEnsemble, key: &str) -> (ValidatedEnsemble, Obser
     (ensemble, observed)
 }
 
-fn settings_of(observed: &mut Observed, id: u8) -> &mut Option<ReportedSettings> {
+fn settings_of(observed: &mut Observed, id: u8) -> &mut Option<SettingsPage> {
     let voter = observed.voter_mut(id);
     &mut voter.report.as_mut().unwrap().settings
 }
@@ -164,7 +164,7 @@ fn servers_that_take_no_settings_are_restarted() {
 fn what_a_server_refuses_is_said_and_stops_restarts_of_those_that_work() {
     let (ensemble, mut observed) = changed(&valid(3), "maxCnxns");
     let refuses = |observed: &mut Observed, revision: &str| {
-        settings_of(observed, 2).as_mut().unwrap().refused = Some(ReportedRefusal {
+        settings_of(observed, 2).as_mut().unwrap().refused = Some(RefusalPage {
             revision: Some(revision.to_owned()),
             error: "zoo.cfg:9: maxCnxns=x: not a whole number".to_owned(),
         });
@@ -245,7 +245,7 @@ fn pods_from_an_older_template_that_refuse_the_file_of_the_new_one_are_restarted
     let wanted = settings_revision(&ensemble);
     let refuses = |observed: &mut Observed, id: u8| {
         let settings = settings_of(observed, id).as_mut().unwrap();
-        settings.refused = Some(ReportedRefusal {
+        settings.refused = Some(RefusalPage {
             revision: Some(wanted.clone()),
             error: "ssl.keyStore.location=/tls is not there".to_owned(),
         });

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_admin::status::SynchronizationPage;
 use serde::Serialize;
 use zk_core::Mono;
 use zk_core::status::LearnerStatus;
@@ -10,7 +11,7 @@ use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, ServerSpec};
 
 use super::names;
-use crate::admin::SynchronizationPage;
+use crate::admin::election::synchronization_page;
 use crate::config::Zones;
 
 /// How a member is doing.
@@ -126,7 +127,7 @@ impl View<'_> {
             },
             lag: learner.map(|l| l.lag_txns),
             lag_ms: learner.map(|l| l.lag_ms(self.now)),
-            synchronization: learner.and_then(|l| l.sync).map(SynchronizationPage::from),
+            synchronization: learner.and_then(|l| l.sync).map(synchronization_page),
             change: self
                 .proposed
                 .and_then(|next| change(self.committed, next, sid)),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use quorate_admin::status::StatusPage;
 use serde::Serialize;
 use zk_wire::election::ServerState;
 
@@ -13,7 +14,7 @@ use super::Shared;
 use super::members::{Health, Member, View};
 use super::names;
 use super::top_clients::{self, TopClients};
-use crate::admin::{StatusPage, status_page};
+use crate::admin::status::status_page;
 use crate::config::BindAddress;
 use crate::context::ServerContext;
 use crate::net::client_port::Client;
