@@ -41,7 +41,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         // The shell waits for lines on this thread, while the runtime forwards its connections.
         Command::Zk(asked) => {
             let words = runtime.block_on(zk::prepare(&cluster, asked))?;
-            Ok(quorate_server::cli::run(words))
+            Ok(quorate_cli::run(words))
         }
     }
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kube::ResourceExt as _;
+use quorate_cli::arguments::Arguments;
 use quorate_crd::{ClientTlsMode, ZkEnsemble};
-use quorate_server::cli::arguments::Arguments;
-use quorate_server::cli::client::TlsFiles;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use zk_client::TlsFiles;
 
 use crate::arguments::Zk;
 use crate::cluster::Cluster;

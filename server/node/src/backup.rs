@@ -19,7 +19,7 @@ pub use agent::RunArguments;
 pub use restore::RestoreArguments;
 
 use crate::lifecycle::shutdown::exit_code;
-use crate::terminal::{self, Shape};
+use quorate_cli::terminal::{self, Shape};
 
 /// What to do with a backup.
 #[derive(Debug, Subcommand)]

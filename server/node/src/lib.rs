@@ -11,7 +11,6 @@
 
 pub mod admin;
 pub mod backup;
-pub mod cli;
 pub mod clock;
 pub mod config;
 pub mod context;
@@ -22,8 +21,7 @@ pub mod lifecycle;
 pub mod migration;
 pub mod net;
 pub mod observability;
-mod permissions;
 mod restore;
-mod terminal;
+pub mod status;
 
 pub(crate) use zk_wire::text_file;

@@ -7,13 +7,13 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use quorate_server::backup::{self, Backup, RestoreArguments};
-use quorate_server::cli::status;
 use quorate_server::config::PodIdentity;
+use quorate_server::inspect;
 use quorate_server::inspect::Inspect;
 use quorate_server::lifecycle::shutdown::exit_code;
 use quorate_server::lifecycle::{dev, serve};
 use quorate_server::observability::{log_targets, version};
-use quorate_server::{cli, inspect};
+use quorate_server::status;
 use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 
 /// A coordination server that is compatible with Apache ZooKeeper.
@@ -142,7 +142,7 @@ fn main() -> ExitCode {
         Command::Cli { words } => {
             // What a tool prints is what counts.
             let _log = format.start(&Levels::warn());
-            cli::run(words).into()
+            quorate_cli::run(words).into()
         }
         Command::Inspect(what) => {
             let _log = format.start(&Levels::warn());

@@ -13,5 +13,4 @@ pub mod nonce;
 pub mod outbox;
 pub mod peer_auth;
 pub mod quorum_port;
-pub mod resolve;
 pub mod tls;

@@ -17,6 +17,22 @@ pub mod perms {
     pub const ADMIN: i32 = 16;
     /// All of the above.
     pub const ALL: i32 = 31;
+
+    /// The letters that people write and read, in the order in which they are shown.
+    pub const LETTERS: [(char, i32); 5] = [
+        ('c', CREATE),
+        ('d', DELETE),
+        ('r', READ),
+        ('w', WRITE),
+        ('a', ADMIN),
+    ];
+
+    /// The letters of permission bits.
+    #[must_use]
+    pub fn letters(bits: i32) -> String {
+        let given = LETTERS.iter().filter(|(_, bit)| bits & bit != 0);
+        given.map(|(letter, _)| letter).collect()
+    }
 }
 
 /// An identity: a scheme and a name within it. Null strings are legal on the wire and kept.

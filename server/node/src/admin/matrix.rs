@@ -21,7 +21,6 @@ use zk_wire::{Acl, Id};
 use super::routes::WAYS;
 use super::sites::Called;
 use super::way::{self, Way};
-use crate::cli::client::{Client, Connect, CreateMode, Options};
 use crate::clock::Clock;
 use crate::config::{Flags, PageLogin, Settings};
 use crate::context::ServerContext;
@@ -32,6 +31,7 @@ use crate::lifecycle::peer_config::peer_config;
 use crate::net::client_port::{self, ClientPort, Speaks};
 use crate::net::messages::PeerMessage;
 use crate::observability::telemetry::Telemetry;
+use zk_client::{Client, Connect, CreateMode, Options};
 
 /// Bound of every wait; reached only by a failure.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -2,8 +2,6 @@
 
 use quorate_backup::{DnsFuture, DnsResolver};
 
-use crate::net::resolve;
-
 /// The resolver.
 #[derive(Debug)]
 pub(super) struct Names;
@@ -13,7 +11,7 @@ impl DnsResolver for Names {
         let host = host.to_owned();
         Box::pin(async move {
             // The port is that of the address.
-            let found = resolve::addresses(&host, 0).await?;
+            let found = quorate_dns::addresses(&host, 0).await?;
             Ok(found.iter().map(std::net::SocketAddr::ip).collect())
         })
     }

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use zk_wire::Zxid;
 
 use super::arguments;
-use crate::cli::status::{self, StatusError};
-use crate::net::resolve::{self, ResolveError};
+use crate::status::{self, StatusError};
+use quorate_dns::ResolveError;
 
 /// A server that is there answers within this.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
@@ -66,7 +66,7 @@ fn host_and_port(text: &str) -> Result<(&str, u16), AskError> {
 pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
     let address = url.trim_start_matches("http://").trim_end_matches('/');
     let (host, port) = host_and_port(address)?;
-    let found = resolve::addresses(host, port).await?;
+    let found = quorate_dns::addresses(host, port).await?;
     let first = found.first().map(ToString::to_string);
     first.ok_or_else(|| AskError::Address(url.to_owned()))
 }
@@ -109,7 +109,7 @@ impl Asked {
 
 async fn srvr(at: &str) -> Result<String, AskError> {
     let (host, port) = host_and_port(at)?;
-    let addresses = resolve::addresses(host, port).await?;
+    let addresses = quorate_dns::addresses(host, port).await?;
     let failed = |source| AskError::Io {
         at: at.to_owned(),
         source,

@@ -10,9 +10,9 @@ use zk_core::Database;
 
 use super::server::{self, AskError};
 use super::{Failure, print};
-use crate::cli::status;
 use crate::restore::Summary;
 use crate::restore::staged::{Staged, StagedRequest};
+use crate::status;
 
 /// The server gives up by itself when its writes get no answer. This is for one that hangs.
 const ANSWER_MAX: Duration = Duration::from_secs(3600);

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 
 use serde_json::Value;
 
-use crate::terminal::{Shape, escaped};
+use quorate_cli::terminal::{Shape, escaped};
 
 /// Bytes gathered before they are written.
 const BUFFER_LEN: usize = 64 << 10;

@@ -13,8 +13,8 @@ use zk_wire::{SessionId, StatPersisted};
 use super::InspectError;
 use super::print::Lines;
 use super::progress::Progress;
-use crate::cli::commands::base64;
-use crate::cli::stat::date;
+use quorate_cli::commands::base64;
+use quorate_cli::stat::date;
 
 /// What of a snapshot to print.
 #[derive(Debug, Args)]

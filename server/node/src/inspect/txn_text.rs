@@ -121,7 +121,7 @@ pub(super) fn line(txn: &Txn, zone: &TimeZone) -> String {
 fn body_json(body: &TxnBody) -> Value {
     let data = |data: &Option<bytes::Bytes>| match data {
         None => Value::Null,
-        Some(d) => crate::cli::commands::base64(d).into(),
+        Some(d) => quorate_cli::commands::base64(d).into(),
     };
     let mut value = match body {
         TxnBody::CreateSession { timeout_ms } => json!({"timeoutMs": timeout_ms}),

@@ -10,7 +10,6 @@ use tracing::warn;
 use zk_wire::membership::HostPort;
 
 use crate::config::BindAddress;
-use crate::net::resolve;
 use crate::observability::repeated::Repeated;
 
 /// Opens a listener; a host name is resolved first and its first address that binds is taken.
@@ -29,7 +28,7 @@ pub async fn listen(at: &BindAddress, backlog: u32) -> io::Result<TcpListener> {
             }
         }
         BindAddress::Host(host) => {
-            let found = resolve::addresses(&host.host, host.port).await;
+            let found = quorate_dns::addresses(&host.host, host.port).await;
             let mut last = io::Error::other(format!("no address for {host}"));
             for address in found.map_err(io::Error::other)? {
                 match bind(address, backlog) {

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_server::cli::client::{Client, Connect, CreateMode, Options, Removal, State};
+use zk_client::{Client, Connect, CreateMode, Options, Removal, State};
 use zk_wire::client::ErrorCode;
 use zk_wire::{Acl, Id};
 

@@ -17,7 +17,7 @@ use super::Shared;
 use crate::admin::access::Identities;
 use crate::admin::failure::failure;
 use crate::net::client_port::{Hidden, Znode, ZnodeError, read_znode};
-use crate::permissions::letters;
+use zk_wire::data::perms::letters;
 
 /// Names of children in one answer.
 const NAMES_MAX: usize = 200;

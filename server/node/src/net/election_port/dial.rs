@@ -12,7 +12,6 @@ use super::ElectionPort;
 use super::link;
 use super::peer_link::PeerLink;
 use crate::net::connect;
-use crate::net::resolve;
 use crate::net::tls::PeerStream;
 
 /// Pause after the first failure; it doubles up to [`PAUSE_MAX`].
@@ -70,7 +69,7 @@ async fn connect(
     peer_link: &PeerLink,
     place: &HostPort,
 ) -> Result<Option<PeerStream>, String> {
-    let addresses = resolve::addresses(&place.host, place.port).await;
+    let addresses = quorate_dns::addresses(&place.host, place.port).await;
     let mut last = String::new();
     for address in addresses.map_err(|e| e.to_string())? {
         let connected = async {
@@ -80,7 +79,7 @@ async fn connect(
             port.between_servers(&stream).map_err(|e| e.to_string())?;
             let mut stream = port
                 .security
-                .dialed(stream, resolve::certified(&place.host))
+                .dialed(stream, quorate_dns::certified(&place.host))
                 .await?;
             // In one write: Apache takes an address that comes in two pieces for a bad one.
             let hello = port.initial_message().encode();

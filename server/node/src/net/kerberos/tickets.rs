@@ -13,7 +13,6 @@ use zk_wire::membership::HostPort;
 
 use super::{now, random};
 use crate::config::LearnerKerberos;
-use crate::net::resolve;
 
 /// Patience with each KDC: whoever waits for the ticket is patient for 10 s.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -117,7 +116,7 @@ async fn fetch(kerberos: &LearnerKerberos, service: &Principal) -> Result<Creden
 
 /// One question and its answer, each behind its length.
 async fn ask(kdc: &HostPort, question: &[u8]) -> std::io::Result<Vec<u8>> {
-    let addresses = resolve::addresses(&kdc.host, kdc.port).await;
+    let addresses = quorate_dns::addresses(&kdc.host, kdc.port).await;
     let addresses = addresses.map_err(std::io::Error::other)?;
     let mut stream = TcpStream::connect(addresses.as_slice()).await?;
     let len = u32::try_from(question.len()).map_err(std::io::Error::other)?;

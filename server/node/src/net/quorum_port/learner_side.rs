@@ -19,7 +19,6 @@ use crate::net::messages::PeerMessage;
 use crate::net::nonce;
 use crate::net::outbox::Outbox;
 use crate::net::peer_auth::PeerAuth;
-use crate::net::resolve;
 use crate::net::tls::{PeerSecurity, PeerStream};
 use crate::observability::metrics::Summary;
 
@@ -165,7 +164,7 @@ impl LearnerSide {
 
     /// One attempt at each address of one place.
     async fn attempt(&self, place: &HostPort) -> Result<PeerStream, Missed> {
-        let addresses = resolve::addresses(&place.host, place.port).await;
+        let addresses = quorate_dns::addresses(&place.host, place.port).await;
         let mut last = Missed::default();
         for address in addresses.map_err(|e| Missed::silent(e.to_string()))? {
             let named = |why: String| format!("{place} ({address}): {why}");
@@ -179,7 +178,7 @@ impl LearnerSide {
                     continue;
                 }
             };
-            let name = resolve::certified(&place.host);
+            let name = quorate_dns::certified(&place.host);
             let proven = match self.security.dialed(stream, name).await {
                 Ok(stream) => self.auth.dialed(stream, &place.host).await,
                 Err(e) => Err(e),

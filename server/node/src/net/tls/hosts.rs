@@ -12,7 +12,6 @@ use rustls::server::ParsedCertificate;
 use tokio::time::timeout;
 
 use crate::config::ClientHosts;
-use crate::net::resolve;
 
 /// Bound of all questions to name servers. Whoever waits for the answer is no client yet.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
@@ -55,7 +54,11 @@ pub(super) async fn check(
 }
 
 async fn has_a_name_of(certificate: &ParsedCertificate<'_>, address: IpAddr) -> bool {
-    for name in resolve::names(address).await.into_iter().take(NAMES_MAX) {
+    for name in quorate_dns::names(address)
+        .await
+        .into_iter()
+        .take(NAMES_MAX)
+    {
         let fits = ServerName::try_from(name.as_str())
             .is_ok_and(|name| verify_server_name(certificate, &name).is_ok());
         if fits && leads_to(&name, address).await {
@@ -67,7 +70,7 @@ async fn has_a_name_of(certificate: &ParsedCertificate<'_>, address: IpAddr) -> 
 
 /// Whoever owns an address decides what it is called, but not where that name leads.
 async fn leads_to(name: &str, address: IpAddr) -> bool {
-    let found = resolve::addresses(name, 0).await;
+    let found = quorate_dns::addresses(name, 0).await;
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 

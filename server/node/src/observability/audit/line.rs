@@ -8,7 +8,7 @@ use zk_wire::client::{CreateOp, MultiOp, OpCode, Request};
 use zk_wire::txn::TxnBody;
 
 use super::{AUTHENTICATE, Asked, Outcome};
-use crate::permissions::letters;
+use zk_wire::data::perms::letters;
 
 /// Longest value of a field, bytes: a client may ask for a path of a megabyte.
 const VALUE_LEN_MAX: usize = 4096;

@@ -5,11 +5,11 @@ use std::fs;
 use zk_wire::client::request::ReconfigRequest;
 
 use super::{Context, format};
-use crate::cli::client::NodeData;
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
-use crate::cli::stat as stat_lines;
-use crate::text_file::text_of;
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use crate::stat as stat_lines;
+use zk_client::NodeData;
+use zk_wire::text_file::text_of;
 
 /// The node that a failure names.
 const CONFIG_PATH: &str = "/zookeeper/config";

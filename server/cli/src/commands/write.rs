@@ -5,10 +5,10 @@ use zk_wire::Acl;
 use zk_wire::data::perms;
 
 use super::{Context, acl, format};
-use crate::cli::client::{CreateMode, validate};
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
-use crate::cli::stat as stat_lines;
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use crate::stat as stat_lines;
+use zk_client::{CreateMode, validate};
 
 /// Longest time to live that fits into a node with the server's number, ms
 /// (`EphemeralType.TTL.maxValue`).
@@ -146,8 +146,8 @@ pub(super) async fn delete_all(cx: &mut Context<'_>, parsed: &Parsed) -> Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::options;
-    use crate::cli::verbs;
+    use crate::options;
+    use crate::verbs;
 
     #[test]
     fn options_of_create_that_do_not_go_together() {

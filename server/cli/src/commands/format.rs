@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
-use crate::cli::output::Output;
+use crate::output::Output;
 
 /// Bytes in a line of a dump.
 const DUMP_WIDTH: usize = 16;
@@ -20,7 +20,7 @@ pub(super) fn plain(data: &[u8]) -> String {
 
 /// As base64.
 #[must_use]
-pub(crate) fn base64(data: &[u8]) -> String {
+pub fn base64(data: &[u8]) -> String {
     BASE64_STANDARD.encode(data)
 }
 

@@ -9,7 +9,7 @@ use std::io::{IsTerminal, Write};
 
 /// How much of a text may stand as it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub enum Shape {
     /// One line: an end of line in it would begin another one that seems to be ours.
     Line,
     /// Lines and columns of the text are its own.
@@ -20,7 +20,7 @@ pub(crate) enum Shape {
 
 /// Writes the text and an end of line, with escapes if `out` is a terminal; whoever closed the other end wants no
 /// more of this process.
-pub(crate) fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
+pub fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
     let text = if out.is_terminal() {
         escaped(text, shape)
     } else {
@@ -32,7 +32,7 @@ pub(crate) fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) 
 }
 
 /// The text as a terminal may have it.
-pub(crate) fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
+pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
     let obeyed = |c: char| is_obeyed(c, shape);
     if !text.contains(obeyed) {
         return Cow::Borrowed(text);

@@ -14,10 +14,10 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, ExternalPrinter as _};
 use tokio::runtime::Handle;
 
-use super::client::Client;
 use super::complete::{Candidates, candidates};
 use super::output::{self, Events};
 use super::shell::{Next, Shell};
+use zk_client::Client;
 
 /// Lines that the history file keeps.
 const HISTORY_LEN: usize = 1000;

@@ -19,7 +19,7 @@ use hickory_resolver::proto::rr::{RData, Record, RecordType};
 use hickory_resolver::system_conf::parse_resolv_conf;
 use tokio::time::sleep;
 
-use crate::text_file::text_of;
+use zk_wire::text_file::text_of;
 
 /// Name servers, search domains and options.
 const FILE: &str = "/etc/resolv.conf";

@@ -8,13 +8,13 @@ mod read;
 mod watch;
 mod write;
 
-pub(crate) use format::base64;
+pub use format::base64;
 
-use super::client::Client;
 use super::failure::{AtPath, Failure};
 use super::options::Parsed;
 use super::output::Output;
 use super::verbs::Verb;
+use zk_client::Client;
 
 /// What a command works with.
 pub struct Context<'a> {

@@ -8,9 +8,9 @@ use zk_wire::client::ErrorCode;
 use zk_wire::data::perms;
 
 use super::{Context, format};
-use crate::cli::client::{CreateMode, validate};
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use zk_client::{CreateMode, validate};
 
 const ROOT: &str = "/zookeeper/quota";
 

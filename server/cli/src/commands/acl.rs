@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use zk_wire::{Acl, Id};
 
 use super::Context;
-use crate::cli::client::{ClientError, keeper_message};
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
-use crate::cli::output::Output;
-use crate::cli::stat as stat_lines;
-use crate::permissions::{LETTERS, letters};
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use crate::output::Output;
+use crate::stat as stat_lines;
+use zk_client::{ClientError, keeper_message};
+use zk_wire::data::perms::{LETTERS, letters};
 
 /// Reads `scheme:id:perms[,scheme:id:perms..]`; what is between the first colon and the last one is
 /// the id.
@@ -148,7 +148,7 @@ pub(super) async fn who_am_i(cx: &mut Context<'_>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::output::{Events, plain};
+    use crate::output::{Events, plain};
 
     #[test]
     fn an_acl_as_it_is_typed() {

@@ -11,8 +11,8 @@ use std::task::Poll;
 use serde_json::{Map, Value, json};
 use tokio::sync::mpsc;
 
-use super::client::Notice;
 use crate::terminal::{Shape, escaped, put};
+use zk_client::Notice;
 
 /// Prints to where the user looks; a line editor has its own way.
 pub type Printer = Box<dyn FnMut(String) + Send>;

@@ -4,10 +4,10 @@ use serde_json::Value;
 use zk_wire::client::ErrorCode;
 
 use super::{Context, format};
-use crate::cli::client::ClientError;
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
-use crate::cli::stat as stat_lines;
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use crate::stat as stat_lines;
+use zk_client::ClientError;
 
 /// Older forms end in a word that asks for a watch.
 fn accept_watch_word(cx: &mut Context<'_>, parsed: &mut Parsed, new: &str) {

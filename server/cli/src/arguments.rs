@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::client::TlsFiles;
+use zk_client::TlsFiles;
 
 /// Wanted time-out of the session when none is given, ms; zkCli's.
 const TIMEOUT_MS_DEFAULT: u64 = 30_000;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::client::{ClientError, keeper_message};
+use zk_client::{ClientError, keeper_message};
 
 /// Exit code of a command that failed.
 const FAILED: u8 = 1;

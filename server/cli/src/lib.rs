@@ -9,7 +9,6 @@
 //! What is left out: SASL, and the settings of Apache's client that are system properties of Java.
 
 pub mod arguments;
-pub mod client;
 pub mod commands;
 pub mod complete;
 pub mod failure;
@@ -20,7 +19,7 @@ pub mod output;
 pub mod script;
 pub mod shell;
 pub mod stat;
-pub mod status;
+pub mod terminal;
 pub mod verbs;
 
 use std::io::{self, IsTerminal};

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead};
 use std::iter;
 
-use crate::text_file::text_of;
+use zk_wire::text_file::text_of;
 
 /// The lines of `input`, each as soon as it is there.
 pub fn lines(mut input: impl BufRead) -> impl Iterator<Item = io::Result<String>> {

@@ -16,8 +16,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::address::Address;
 use super::error::ClientError;
-use crate::net::resolve;
-use crate::text_file::text_of;
+use zk_wire::text_file::text_of;
 
 /// A connection of either kind.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -105,7 +104,7 @@ pub(super) async fn dial(
     limit: Duration,
 ) -> io::Result<Box<dyn Stream>> {
     let attempt = async {
-        let found = resolve::addresses(&server.host, server.port).await;
+        let found = quorate_dns::addresses(&server.host, server.port).await;
         let mut last = io::Error::other("the host name has no IP address");
         for address in found.map_err(io::Error::other)? {
             match TcpStream::connect(address).await {

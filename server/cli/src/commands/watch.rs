@@ -1,9 +1,9 @@
 //! addWatch, removewatches.
 
 use super::Context;
-use crate::cli::client::{Removal, keeper_message};
-use crate::cli::failure::{AtPath, Failure};
-use crate::cli::options::Parsed;
+use crate::failure::{AtPath, Failure};
+use crate::options::Parsed;
+use zk_client::{Removal, keeper_message};
 
 pub(super) async fn add_watch(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
     let path = cx.word(parsed, 0)?;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::text_file::text_of;
+use zk_wire::text_file::text_of;
 
 /// Bound of one lookup, all name servers and search domains included.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::terminal::{self, Shape};
+use quorate_cli::terminal::{self, Shape};
 
 /// A server that is there answers within this.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

@@ -8,12 +8,12 @@ use serde_json::Value;
 use tokio::runtime::{Handle, Runtime};
 
 use super::arguments::Arguments;
-use super::client::{Client, ClientError, Connect, Options, State, Tls};
 use super::commands::{self, Context};
 use super::failure::Failure;
 use super::output::{Events, Output};
 use super::verbs::{self, Verb};
 use super::{line, options};
+use zk_client::{Client, ClientError, Connect, Options, State, Tls};
 
 /// Lines that `history` shows before its own.
 const HISTORY_SHOWN: usize = 10;
