@@ -13,7 +13,7 @@ use crate::observability::traces::RequestTraces;
 
 /// One of them cannot begin.
 #[derive(Debug, Error)]
-pub enum TellError {
+pub enum TelemetryError {
     /// The audit log.
     #[error(transparent)]
     Audit(#[from] AuditError),
@@ -44,7 +44,7 @@ impl Telemetry {
         log: Log,
         clock: Clock,
         runtime: &Handle,
-    ) -> Result<Self, TellError> {
+    ) -> Result<Self, TelemetryError> {
         let audit = Audit::start(settings.audit.as_ref(), log.format(), clock)?;
         let about = about(settings, pod);
         let traces = RequestTraces::start(settings.traces.as_ref(), about, clock, runtime)?;

@@ -28,7 +28,7 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
     let (Some(tls), Mode::Ensemble { .. }) = (&settings.peer_tls, &settings.mode) else {
         return Ok(PeerSecurity::default());
     };
-    let contexts = super::open_tls(context, &tls.keys, Listener::Quorum)?;
+    let contexts = super::keys::open_tls(context, &tls.keys, Listener::Quorum)?;
     let (subject, ends) = contexts.own_certificate();
     info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
     Ok(PeerSecurity::new(contexts, tls.dials, tls.takes_plain))

@@ -1,0 +1,130 @@
+//! The ports for clients.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use super::ServeError;
+use super::keys::open_tls;
+use crate::config::BindAddress;
+use crate::context::ServerContext;
+use crate::net::client_port::{self, ClientPort, Speaks};
+use crate::net::listen::listen;
+use crate::net::tls::{Listener, TlsAcceptor};
+
+/// Between attempts to open the client port at a new address.
+const REBIND_PAUSE: Duration = Duration::from_secs(1);
+
+/// The ports for clients.
+pub(super) struct ClientListeners {
+    /// What the port speaks that moves with the members; `None` where it stays closed.
+    plain: Option<Speaks>,
+    /// That port, where it is open from the start.
+    listener: Option<TcpListener>,
+    /// The others.
+    fixed: Vec<(TcpListener, Speaks)>,
+}
+
+impl ClientListeners {
+    /// Accepts clients. `at` is the address that the members give this server; `None`: there are no members.
+    pub(super) fn serve(
+        mut self,
+        port: &Arc<ClientPort>,
+        at: Option<watch::Receiver<Option<BindAddress>>>,
+    ) {
+        match (at, self.plain) {
+            (Some(at), Some(speaks)) => {
+                tokio::spawn(follow_client_address(
+                    port.clone(),
+                    speaks,
+                    self.listener,
+                    at,
+                ));
+            }
+            (_, plain) => self.fixed.extend(self.listener.zip(plain)),
+        }
+        for (listener, speaks) in self.fixed {
+            tokio::spawn(client_port::run(port.clone(), listener, speaks));
+        }
+    }
+}
+
+/// Opens the ports for clients and reads the keys for them.
+pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners, ServeError> {
+    let settings = &context.settings;
+    let (mut plain, mut with) = (Speaks::Plain, "");
+    let mut secure = None;
+    if let Some(tls) = &settings.tls {
+        let contexts = open_tls(context, tls, Listener::Client)?;
+        let (subject, ends) = contexts.own_certificate();
+        info!("TLS: this server uses the certificate {subject}, valid until {ends}");
+        let acceptor = Arc::new(TlsAcceptor::new(contexts, settings));
+        if tls.port_unification {
+            (plain, with) = (Speaks::Both(acceptor.clone()), ", plain or with TLS");
+        }
+        secure = tls.secure_client.as_ref().zip(Some(acceptor));
+    }
+    let open = async |at: &BindAddress, with: &str| {
+        let listener = listen(at, settings.client_backlog).await;
+        let listener = listener.map_err(ServeError::ClientPort)?;
+        info!("clients connect to {at}{with}");
+        Ok::<_, ServeError>(listener)
+    };
+    let plain_at = settings.client.as_ref();
+    let listener = match plain_at.filter(|_| settings.plain_client_port) {
+        Some(at) => Some(open(at, with).await?),
+        None => None,
+    };
+    let mut fixed = Vec::new();
+    if let Some((at, acceptor)) = secure {
+        fixed.push((open(at, " with TLS").await?, Speaks::Tls(acceptor)));
+    }
+    if listener.is_none() && fixed.is_empty() {
+        warn!("clients cannot connect: set clientPort or secureClientPort");
+    }
+    Ok(ClientListeners {
+        plain: settings.plain_client_port.then_some(plain),
+        listener,
+        fixed,
+    })
+}
+
+/// Serves clients where the members say, from `listener` on; connections that are there stay.
+async fn follow_client_address(
+    port: Arc<ClientPort>,
+    speaks: Speaks,
+    mut listener: Option<TcpListener>,
+    mut at: watch::Receiver<Option<BindAddress>>,
+) {
+    let backlog = port.context.settings.client_backlog;
+    loop {
+        let accepting = async {
+            match listener.take() {
+                Some(listener) => client_port::run(port.clone(), listener, speaks.clone()).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = accepting => return,
+            changed = at.changed() => if changed.is_err() {
+                return;
+            }
+        }
+        listener = loop {
+            let Some(bind) = at.borrow_and_update().clone() else {
+                break None;
+            };
+            match listen(&bind, backlog).await {
+                Ok(listener) => {
+                    info!("clients connect to {bind}");
+                    break Some(listener);
+                }
+                Err(e) => warn!("client port: {e}; trying again"),
+            }
+            tokio::time::sleep(REBIND_PAUSE).await;
+        };
+    }
+}

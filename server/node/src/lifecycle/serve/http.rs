@@ -1,0 +1,59 @@
+//! The admin port and the metrics port.
+
+use std::sync::Arc;
+
+use tokio::net::TcpListener;
+use tracing::{info, warn};
+
+use super::ServeError;
+use super::keys::open_tls;
+use crate::admin;
+use crate::config::{MetricsProvider, Mode};
+use crate::context::ServerContext;
+use crate::net::client_port::ClientPort;
+use crate::net::listen::listen;
+use crate::net::tls::Listener;
+
+/// Opens and serves both.
+pub(super) async fn serve(port: &Arc<ClientPort>) -> Result<(), ServeError> {
+    let context = &port.context;
+    if let Some(listener) = open_admin(context).await? {
+        tokio::spawn(admin::run(port.clone(), listener));
+    }
+    if let Some(listener) = open_metrics(context).await? {
+        tokio::spawn(admin::run_metrics(context.clone(), listener));
+    }
+    Ok(())
+}
+
+async fn open_admin(context: &Arc<ServerContext>) -> Result<Option<TcpListener>, ServeError> {
+    let Some(admin) = &context.settings.admin else {
+        return Ok(None);
+    };
+    if let Some(keys) = &admin.keys {
+        // They are the keys for other servers.
+        let contexts = open_tls(context, keys, Listener::Quorum)?;
+        let (subject, ends) = contexts.own_certificate();
+        info!("admin port: HTTPS uses the certificate {subject}, valid until {ends}");
+        context.admin_tls.get_or_init(|| contexts);
+    }
+    match (listen(&admin.bind, 128).await, &context.settings.mode) {
+        (Ok(listener), _) => Ok(Some(listener)),
+        (Err(e), Mode::Standalone) => Err(ServeError::AdminPort(e)),
+        (Err(e), Mode::Ensemble { .. }) => {
+            warn!("admin port: {e}; continuing without it");
+            Ok(None)
+        }
+    }
+}
+
+/// The listener of Prometheus's provider, beside the page of the admin port.
+async fn open_metrics(context: &ServerContext) -> Result<Option<TcpListener>, ServeError> {
+    match &context.settings.metrics {
+        MetricsProvider::Prometheus { bind } => {
+            let listener = listen(bind, 128).await.map_err(ServeError::MetricsPort)?;
+            Ok(Some(listener))
+        }
+        MetricsProvider::Default | MetricsProvider::Null => Ok(None),
+    }
+}

@@ -1,0 +1,22 @@
+//! Keys and certificates of the ports.
+
+use std::sync::Arc;
+
+use super::ServeError;
+use crate::config::TlsSettings;
+use crate::context::ServerContext;
+use crate::net::tls::{self, Contexts, Listener};
+
+/// Reads keys and certificates, which are renewed from here on.
+pub(super) fn open_tls(
+    context: &Arc<ServerContext>,
+    keys: &TlsSettings,
+    listener: Listener,
+) -> Result<Arc<Contexts>, ServeError> {
+    let contexts = Arc::new(Contexts::open(keys.clone())?);
+    contexts.show_validity(listener.validity(&context.metrics));
+    if keys.reload {
+        tokio::spawn(tls::watch(contexts.clone(), context.clone(), listener));
+    }
+    Ok(contexts)
+}
