@@ -9,21 +9,18 @@ pub mod backup;
 pub mod build;
 mod carry_out;
 pub mod certificates;
+pub mod condition;
 pub mod controller;
 mod deeds;
 mod delete;
 mod endpoints;
 pub mod error;
 mod events;
-mod listeners;
 pub mod membership;
 mod merge_patch;
 pub mod migration;
-mod names;
 mod neighbours;
-mod network;
 pub mod observe;
-pub mod observers;
 pub mod plan;
 pub mod refusals;
 mod rehearsal;
@@ -35,7 +32,6 @@ mod trials;
 mod turns;
 pub mod undone;
 pub mod validate;
-pub mod windows;
 pub mod zones;
 
 use std::sync::Arc;
@@ -181,7 +177,7 @@ async fn look<M: Members>(
         false => Ok(ensemble),
     };
     match ensemble {
-        Ok(ensemble) => match migration::not_found(&ensemble, &observed.old) {
+        Ok(ensemble) => match observed.old.not_found(&ensemble) {
             Some(message) => {
                 refuse(context, &object, "OldEnsembleNotFound", &message).await?;
                 Ok(Action::requeue(REQUEUE_REFUSED))

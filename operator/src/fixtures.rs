@@ -9,14 +9,15 @@ use quorate_admin::status::SettingsPage;
 pub(crate) use quorate_crd::fixtures::{backup, ensemble, from_backup, issuer, listener, tls};
 use quorate_crd::{Bootstrap, ClientTlsMode, FromEnsemble, ObserverZone, Observers, PeerTlsMode};
 
-use crate::ensemble::backup::BACKUP_ID;
-use crate::ensemble::build::{self, Servers};
-use crate::ensemble::certificates::IssuingRules;
+use crate::ensemble::build;
+use crate::ensemble::build::Servers;
 use crate::ensemble::observe::{
-    BackupPod, Fault, Observed, ObserverPods, ServerPod, ServerSet, ServerVolume, SetIdentity,
+    BackupPod, Fault, Observed, ObserverPods, Origin, ServerPod, ServerSet, ServerVolume,
+    SetIdentity,
 };
-use crate::ensemble::observers::ObserverGroup;
-use crate::ensemble::retained::Origin;
+use crate::ensemble::validate::backup::BACKUP_ID;
+use crate::ensemble::validate::issuing::IssuingRules;
+use crate::ensemble::validate::observers::ObserverGroup;
 use crate::ensemble::validate::{Defaults, ValidatedEnsemble, validate};
 use crate::members::{
     ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, RootKey,

@@ -17,20 +17,18 @@ use kube::client::ClientBuilder;
 use kube::runtime::events::{Recorder, Reporter};
 use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml};
 use quorate_operator::call_limit::{self, CallLimit};
-use quorate_operator::ensemble::certificates::{AllowedHostName, AllowedIssuer, IssuingRules};
 use quorate_operator::ensemble::validate::Defaults;
+use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
 use quorate_operator::ensemble::{Context, controller};
 #[cfg(feature = "failpoints")]
 use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, Failpoints, Switch};
 use quorate_operator::health::{self, Readiness};
-use quorate_operator::key;
 use quorate_operator::leadership::{Leadership, see_operator};
-use quorate_operator::log_levels;
 use quorate_operator::members::{HttpMembers, Members};
 use quorate_operator::metrics::Metrics;
-use quorate_operator::read_again;
 use quorate_operator::scope::{self, Scope};
 use quorate_operator::traces::{ReconcileTraces, TracedMembers};
+use quorate_operator::{key, log_levels, read_again};
 use quorate_telemetry::traces::{Collector, Endpoint};
 use quorate_telemetry::{Levels, Log, LogFormat, MovedModules, Targets};
 use tokio::runtime::Handle;
@@ -266,7 +264,7 @@ async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the controller until it is told to stop.
+/// Runs the controller until it is asked to stop.
 async fn work(
     arguments: &RunArguments,
     scope: &Scope,

@@ -19,15 +19,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::build::FIELD_MANAGER;
 use super::build::{Resources, fingerprint_of};
 use super::delete::{Deletion, delete};
 use super::error::{Called, ReconcileError};
 use super::observe::{Observed, Prunable, PrunableKind};
 use super::refusals::Refusal;
 use super::undone::{Undone, contested, removed};
-
-/// Owner of the fields that the operator writes.
-pub(crate) const FIELD_MANAGER: &str = "quorate-operator";
 
 /// What was written last, and the version that it had then: an object of that version is as it was
 /// written. Lost when the operator ends, and then everything is written once more.

@@ -1,247 +1,147 @@
-//! Backups: where they go, from which one an ensemble begins, and how the backup is.
-//!
-//! One server that observes and an agent beside it, on the same volume, so that no voter is restarted, slowed or
-//! given credentials for it.
+//! How the backup is, as a condition and on record. Nothing in either moves while all is well: the times in the
+//! record go on in large steps.
 
-mod condition;
-
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
+use quorate_crd::{BackupStatus, condition_type};
 
-pub use self::condition::{condition, on_record, says_the_same};
-use super::validate::{InvalidSpec, VOTER_ID_MAX, ValidatedEnsemble};
+use super::condition::{Condition, ConditionStatus};
+use crate::ensemble::build::BACKUP_CONTAINER;
+use crate::ensemble::observe::{BackupPod, Observed};
+use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Id of the server whose files are backed up: the last one of the first block of observers, which no zone uses,
-/// because it has one observer less than ids.
-pub const BACKUP_ID: u8 = 2 * VOTER_ID_MAX + 1;
+/// How long a write may be missing in the backup before that is called a fault, s: it is uploaded within a minute.
+const LATE_S: i64 = 300;
 
-/// What the URLs of backups begin with.
-const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
+/// How long the pod may take to start and to answer, s.
+const START_GRACE_S: i64 = 120;
 
-/// Where a backup is, and what is needed to read and write it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Store {
-    /// Where it is.
-    pub place: Place,
-    /// Secret with environment variables.
-    pub credentials: Option<String>,
-    /// Service account with an identity of the cloud.
-    pub service_account: Option<String>,
-    /// Secret with the key that it is encrypted with.
-    pub key: Option<String>,
+/// Steps in which the record of the last archived write goes on, s.
+const RECORD_STEP_S: i64 = 600;
+
+/// Says how the backup is; `None` where none is wanted.
+pub fn condition(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Condition> {
+    let place = ensemble.backup.as_ref()?.store.place.text();
+    let (status, reason, message) = judge(ensemble, &observed.backup, &place, now);
+    Some(Condition::new(
+        condition_type::BACKUP_HEALTHY,
+        status,
+        reason,
+        message,
+    ))
 }
 
-/// Where a backup is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// In an object store.
-    Url(String),
-    /// On a volume.
-    Volume {
-        /// Its claim.
-        claim: String,
-        /// The directory on it; empty for all of it.
-        path: String,
-    },
-}
-
-/// A backup as it is wanted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BackupSpec {
-    /// Where it goes.
-    pub store: Store,
-    /// How long one can go back.
-    pub keep_for: String,
-    /// How often a snapshot is uploaded.
-    pub snapshot_every: String,
-}
-
-/// What an ensemble begins with.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
-    /// Where it is.
-    pub store: Store,
-    /// Up to where it is restored; `None` for all of it.
-    pub until: Option<Until>,
-}
-
-/// A point in the history of an ensemble.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Until {
-    /// A time.
-    At(Timestamp),
-    /// A transaction, as a person wrote it.
-    Zxid(String),
-}
-
-impl Place {
-    /// Where it is, for people.
-    pub fn text(&self) -> String {
-        match self {
-            Self::Url(url) => url.clone(),
-            Self::Volume { claim, path } if path.is_empty() => format!("volume {claim}"),
-            Self::Volume { claim, path } => format!("volume {claim}, directory {path}"),
+fn judge(
+    ensemble: &ValidatedEnsemble,
+    backup: &BackupPod,
+    place: &str,
+    now: Timestamp,
+) -> (ConditionStatus, &'static str, String) {
+    let (name, namespace) = (ensemble.backup_pod(), &ensemble.namespace);
+    let is_young = |since: Timestamp| now.as_second() - since.as_second() <= START_GRACE_S;
+    let pod = backup.pod.as_ref();
+    let unready = pod.and_then(|pod| pod.unready_since.filter(|_| pod.ready_since.is_none()));
+    let report = backup.report.as_ref();
+    let error = report.and_then(|report| report.error.as_ref());
+    // The agent is there before the server that it asks.
+    let error = error.filter(|_| !unready.is_some_and(is_young));
+    if let Some(error) = error {
+        let message = format!("the backup to {place} fails: {error}");
+        return (ConditionStatus::False, "BackupFailed", message);
+    }
+    let Some(archived) = report.and_then(|report| report.archived_at) else {
+        if let Some(end) = &backup.end {
+            let message = format!("the backup to {place} fails: {end}");
+            return (ConditionStatus::False, "BackupFailed", message);
         }
-    }
-}
-
-impl BackupSpec {
-    /// Reads the spec.
-    pub(super) fn read(spec: &Backup) -> Result<Self, InvalidSpec> {
-        for (field, text) in [
-            ("backup.keepFor", &spec.keep_for),
-            ("backup.snapshotEvery", &spec.snapshot_every),
-        ] {
-            if !is_duration(text) {
-                return Err(InvalidSpec::Backup(field, text.clone()));
-            }
+        if let Some(pod) = pod.filter(|pod| pod.fault.is_some()) {
+            let trouble = pod.trouble.as_deref().unwrap_or("it does not start");
+            let message = format!(
+                "{name} is not running ({trouble}); create the missing object, or correct spec.backup"
+            );
+            return (ConditionStatus::False, "BackupNotRunning", message);
         }
-        Ok(Self {
-            store: Store {
-                place: place(&spec.url, &spec.volume)?,
-                credentials: consenting(&spec.credentials_secret_name)?,
-                service_account: consenting(&spec.service_account_name)?,
-                key: consenting(&spec.encryption_key_secret_name)?,
-            },
-            keep_for: spec.keep_for.clone(),
-            snapshot_every: spec.snapshot_every.clone(),
-        })
+        let since = pod.and_then(|pod| unready.or(pod.ready_since).or(pod.created));
+        let since = since.or_else(|| backup.set.as_ref()?.created);
+        if report.is_some() || since.is_none_or(is_young) {
+            let message = format!("waiting for {name} to upload the first snapshot to {place}");
+            return (ConditionStatus::Unknown, "BackupStarting", message);
+        }
+        let message = format!(
+            "{name} does not answer the operator; see kubectl logs {name} -n {namespace} -c {BACKUP_CONTAINER}"
+        );
+        return (ConditionStatus::False, "BackupNotAnswering", message);
+    };
+    if now.as_second() - archived.as_second() > LATE_S {
+        let message = format!(
+            "{place} lacks writes that are older than {} min; see kubectl logs {name} -n {namespace} \
+             --all-containers",
+            LATE_S / 60
+        );
+        return (ConditionStatus::False, "BackupLate", message);
     }
+    (
+        ConditionStatus::True,
+        "UpToDate",
+        format!("all writes are in {place}"),
+    )
 }
 
-impl Origin {
-    /// Reads the spec.
-    pub(super) fn read(spec: &FromBackup) -> Result<Self, InvalidSpec> {
-        let until = match (&spec.at, &spec.zxid) {
-            (Some(at), _) => {
-                let time = at.parse().map(Until::At);
-                Some(time.map_err(|_| InvalidSpec::Backup("fromBackup.at", at.clone()))?)
-            }
-            (None, Some(zxid)) if is_zxid(zxid) => Some(Until::Zxid(zxid.clone())),
-            (None, Some(zxid)) => {
-                return Err(InvalidSpec::Backup("fromBackup.zxid", zxid.clone()));
-            }
-            (None, None) => None,
-        };
-        Ok(Self {
-            store: Store {
-                place: place(&spec.url, &spec.volume)?,
-                credentials: consenting(&spec.credentials_secret_name)?,
-                service_account: consenting(&spec.service_account_name)?,
-                key: consenting(&spec.encryption_key_secret_name)?,
-            },
-            until,
-        })
+/// What the status has of it; `None` where none is wanted. What is not known stays as it was.
+pub fn on_record(
+    before: Option<&BackupStatus>,
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Option<BackupStatus> {
+    let url = ensemble.backup.as_ref()?.store.place.text();
+    let before = before.filter(|before| before.url == url);
+    let before = before.cloned().unwrap_or_else(|| BackupStatus {
+        url,
+        ..BackupStatus::default()
+    });
+    let Some(report) = &observed.backup.report else {
+        return Some(before);
+    };
+    let fails = before.error.is_none() && report.error.is_some();
+    let archived = report.archived_at.map(whole_seconds);
+    let goes_on = match (&before.archived_until, archived) {
+        (Some(Time(old)), Some(new)) => {
+            fails || (new.as_second() - old.as_second()).abs() >= RECORD_STEP_S
+        }
+        _ => true,
+    };
+    Some(BackupStatus {
+        archived_until: match goes_on {
+            true => archived.map(Time).or(before.archived_until),
+            false => before.archived_until,
+        },
+        snapshot_at: report.snapshot_at.map(whole_seconds).map(Time),
+        proven_at: report.proven_at.map(whole_seconds).map(Time),
+        error: match (before.error, &report.error) {
+            (Some(old), Some(new)) if says_the_same(&old, new) => Some(old),
+            (_, new) => new.clone(),
+        },
+        url: before.url,
+    })
+}
+
+/// Whether two messages differ only in words with digits: stores name each request in their errors.
+pub fn says_the_same(old: &str, new: &str) -> bool {
+    fn plain(text: &str) -> impl Iterator<Item = &str> {
+        let words = text.split(|c: char| !c.is_ascii_alphanumeric());
+        words.filter(|word| !word.bytes().any(|b| b.is_ascii_digit()))
     }
+    plain(old).eq(plain(new))
 }
 
-impl ValidatedEnsemble {
-    /// Name of the StatefulSet of the server whose files are backed up.
-    pub fn backup_set_name(&self) -> String {
-        format!("{}-backup", self.name)
-    }
-
-    /// Name of its pod.
-    pub fn backup_pod(&self) -> String {
-        format!("{}-0", self.backup_set_name())
-    }
-
-    /// What the first voter restores; `None` as soon as the ensemble has begun, so that no pod of it needs the
-    /// backup it began with.
-    pub fn restores(&self) -> Option<&Origin> {
-        self.origin.as_ref().filter(|_| !self.formation.complete)
-    }
-}
-
-fn place(url: &Option<String>, volume: &Option<BackupVolume>) -> Result<Place, InvalidSpec> {
-    match (url, volume) {
-        (Some(url), None) if is_url(url) => Ok(Place::Url(url.clone())),
-        (None, Some(volume)) if is_path(&volume.path) => Ok(Place::Volume {
-            claim: volume.claim_name.clone(),
-            path: volume.path.clone(),
-        }),
-        (Some(url), _) => Err(InvalidSpec::Backup("url", url.clone())),
-        (None, Some(volume)) => Err(InvalidSpec::Backup("volume.path", volume.path.clone())),
-        (None, None) => Err(InvalidSpec::Backup("url", String::new())),
-    }
-}
-
-/// A name whose owner agrees that pods of ensembles use what it names.
-fn consenting(name: &Option<String>) -> Result<Option<String>, InvalidSpec> {
-    match name {
-        Some(name) if !name.ends_with(BACKUP_SUFFIX) => Err(InvalidSpec::BackupName(name.clone())),
-        name => Ok(name.clone()),
-    }
-}
-
-/// Kubernetes would put a variable in the place of `$(NAME)` in an argument.
-fn is_url(url: &str) -> bool {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b"!_.*()=-/:".contains(&b);
-    SCHEMES.iter().any(|scheme| url.starts_with(scheme)) && url.bytes().all(plain)
-}
-
-fn is_path(path: &str) -> bool {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b"._-".contains(&b);
-    let is_name =
-        |part: &str| !part.is_empty() && !part.starts_with('.') && part.bytes().all(plain);
-    path.is_empty() || path.split('/').all(is_name)
-}
-
-fn is_duration(text: &str) -> bool {
-    let number = text.strip_suffix(['d', 'h', 'm']);
-    number.is_some_and(|number| number.parse::<u16>().is_ok_and(|number| number > 0))
-}
-
-fn is_zxid(text: &str) -> bool {
-    let digits = text.strip_prefix("0x");
-    digits.is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok())
+/// Without the fraction, as the API server keeps it.
+fn whole_seconds(time: Timestamp) -> Timestamp {
+    Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixtures::from_backup;
-    use quorate_crd::OBSERVERS_PER_ZONE_MAX;
-
-    #[test]
-    fn no_voter_and_no_observer_can_have_the_id_of_the_backup() {
-        const { assert!(BACKUP_ID > VOTER_ID_MAX) };
-        let block = VOTER_ID_MAX + 1;
-        let mut blocks = (1..=7).map(|n| n * block..n * block + OBSERVERS_PER_ZONE_MAX);
-        assert!(!blocks.any(|ids| ids.contains(&BACKUP_ID)));
-    }
-
-    #[test]
-    fn what_the_api_server_would_refuse_is_refused_again() {
-        let read = |change: fn(&mut FromBackup)| {
-            let mut spec = from_backup();
-            change(&mut spec);
-            Origin::read(&spec).map_err(|error| error.to_string())
-        };
-        assert!(read(|_| {}).is_ok());
-        for (change, named) in [
-            (
-                (|spec| spec.url = Some("s3://a/$(HOME)".to_owned())) as fn(&mut FromBackup),
-                "$(HOME)",
-            ),
-            (|spec| spec.url = None, "url"),
-            (|spec| spec.at = Some("noon".to_owned()), "noon"),
-            (|spec| spec.zxid = Some("12".to_owned()), "zxid"),
-            (
-                |spec| spec.credentials_secret_name = Some("operator-key".to_owned()),
-                "-quorate-backup",
-            ),
-            (
-                |spec| {
-                    let path = "../other".to_owned();
-                    let claim_name = "backups".to_owned();
-                    (spec.url, spec.volume) = (None, Some(BackupVolume { claim_name, path }));
-                },
-                "../other",
-            ),
-        ] {
-            let refused = read(change).unwrap_err();
-            assert!(refused.contains(named), "{refused}");
-        }
-    }
-}
+mod tests;

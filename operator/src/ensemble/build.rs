@@ -14,6 +14,7 @@ mod servers;
 mod services;
 mod statefulset;
 mod tls;
+mod zones;
 
 use std::collections::BTreeMap;
 
@@ -33,17 +34,19 @@ pub(super) use labels::metadata;
 pub use labels::{
     MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_selector,
 };
-pub(super) use servers::DATA_VOLUME;
 pub use servers::Servers;
 pub(super) use statefulset::{CONFIG_ANNOTATION, SERVER_CONTAINER, SETTINGS_ANNOTATION};
 pub(super) use tls::{SECURE_CLIENT, client_ports};
+pub use zones::Zones;
 
 use super::membership::Membership;
 use super::validate::ValidatedEnsemble;
-use super::zones::Zones;
 
 /// Annotation of the StatefulSet with the fingerprint of the pod template that was asked for.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
+
+/// Owner of the fields that the operator writes.
+pub(crate) const FIELD_MANAGER: &str = "quorate-operator";
 
 /// All objects of one ensemble.
 #[derive(Clone, Debug)]

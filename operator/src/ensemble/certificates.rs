@@ -16,83 +16,18 @@ mod issue;
 mod keeper;
 mod names;
 mod read;
-mod rules;
 mod secrets;
 
 pub use cert_manager::Requested;
 pub use condition::{condition, usable};
 pub use decide::{Cause, Due};
-pub use issue::IssueError;
 pub use read::{Authority, Certificate, Certificates, Leaf, Seen};
-pub use rules::{AllowedHostName, AllowedIssuer, Forbidden, IssuingRules, RuleError};
 pub(super) use secrets::{look, look_at_given, look_at_issued, write};
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, Tls};
 
 use super::validate::ValidatedEnsemble;
-
-/// Field of a Secret with the certificate, its own one first.
-pub(super) const CERTIFICATE: &str = "tls.crt";
-
-/// Field of a Secret with the private key.
-pub(super) const KEY: &str = "tls.key";
-
-/// Field of a Secret with the authorities that are trusted: what clients need, too.
-pub(super) const AUTHORITIES: &str = "ca.crt";
-
-/// What TLS is wanted.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TlsSpec {
-    /// With clients.
-    pub client: ClientTlsMode,
-    /// Between servers.
-    pub peer: PeerTlsMode,
-    /// Where the certificate of the servers comes from.
-    pub source: CertificateSource,
-}
-
-/// Where a certificate comes from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum CertificateSource {
-    /// The operator makes it, by an authority of the ensemble's own.
-    #[default]
-    Own,
-    /// It is in the Secret of this name, which somebody else keeps.
-    Secret(String),
-    /// This issuer signs it, and cert-manager keeps it.
-    Issuer(IssuerRef),
-}
-
-impl TlsSpec {
-    /// Whether there is TLS at all.
-    pub fn is_on(&self) -> bool {
-        self.client != ClientTlsMode::Disabled || self.peer != PeerTlsMode::Disabled
-    }
-
-    /// The issuer that is to sign, where there is one.
-    pub fn issuer(&self) -> Option<&IssuerRef> {
-        match &self.source {
-            CertificateSource::Issuer(issuer) => Some(issuer),
-            CertificateSource::Own | CertificateSource::Secret(_) => None,
-        }
-    }
-}
-
-impl From<&Tls> for TlsSpec {
-    fn from(tls: &Tls) -> Self {
-        let source = match (&tls.secret_name, &tls.issuer_ref) {
-            (Some(name), _) => CertificateSource::Secret(name.clone()),
-            (None, Some(issuer)) => CertificateSource::Issuer(issuer.clone()),
-            (None, None) => CertificateSource::Own,
-        };
-        Self {
-            client: tls.client.mode,
-            peer: tls.peer.mode,
-            source,
-        }
-    }
-}
+use super::validate::tls::CertificateSource;
 
 /// What the operator has to make now; nothing where somebody else keeps the certificate, or nothing may be
 /// changed.

@@ -5,22 +5,20 @@ use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus, condition_type};
 
-use super::apply::{self, Applied};
-use super::build;
+use super::apply::Applied;
 use super::carry_out::{Outcome, carry_out};
-use super::certificates::{self, Due};
+use super::certificates::Due;
+use super::condition::{Condition, ConditionStatus};
 use super::error::ReconcileError;
 use super::merge_patch::merge_patch;
-use super::migration;
 use super::observe::Observed;
-use super::plan::{Condition, ConditionStatus, Plan, Step};
-use super::refusals::{self, Refusal};
+use super::plan::{Plan, Step};
+use super::refusals::Refusal;
 use super::rehearsal::{Wanted, missing, outdated, rehearse, unclaimed};
-use super::retained;
 use super::retry::retry_pods;
 use super::validate::ValidatedEnsemble;
-use super::zones::Zones;
-use super::{Context, events};
+use super::zones::zones_of;
+use super::{Context, apply, build, certificates, events, migration, refusals, retained};
 use crate::members::Members;
 
 /// How long a pod may be missing before its controller is taken to have failed, s: it creates the pod and its claim
@@ -125,7 +123,7 @@ impl Deeds {
             plan.voter_replicas,
             &plan.claims,
             &plan.config_hashes,
-            &Zones::of(ensemble, found.latched, observed),
+            &zones_of(ensemble, found.latched, observed),
         );
         let refusals = Self::select_pods(context, found).await?;
         let refused: Vec<&str> = refusals.iter().map(|r| r.name.as_str()).collect();

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use kube::core::Status;
 
-use super::certificates::IssueError;
-
 /// Why the API server makes nothing in a namespace that is being deleted.
 const TERMINATING: &str = "NamespaceTerminating";
 
@@ -39,6 +37,17 @@ pub enum ReconcileError {
     /// The object lacks a field that the API server always sets.
     #[error("the ZkEnsemble has no {0}")]
     Incomplete(&'static str),
+}
+
+/// A certificate could not be made.
+#[derive(Debug, thiserror::Error)]
+pub enum IssueError {
+    /// The library refused, or the system gave no random bytes.
+    #[error("cannot create a certificate: {0}")]
+    Rcgen(#[from] rcgen::Error),
+    /// The Secret of the authority is of no use, although it just was.
+    #[error("cannot sign a certificate: {0}")]
+    Authority(String),
 }
 
 impl ReconcileError {

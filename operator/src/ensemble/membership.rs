@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::validate::VOTER_ID_MAX;
 use crate::members::{ConfigVersion, ReportedConfig};
+
+/// Highest id of a voter: ids of observers begin above.
+pub const VOTER_ID_MAX: u8 = 31;
 
 /// The members that an ensemble agreed upon.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

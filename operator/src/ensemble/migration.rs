@@ -1,108 +1,11 @@
-//! The running ensemble that a `ZkEnsemble` is migrated from: its names, what is seen of it, and its Services.
+//! Migration from a running ensemble: its Services lead to the new servers.
 //!
 //! The new servers first follow it without a vote. Then each old server is stopped, and the new server with its id
 //! votes in its place. The old ensemble is never reconfigured, so it does not matter whether it could be.
 //! `plan/migration.rs` decides the steps.
 
-mod observe;
 mod selectors;
 mod services;
 
-use std::collections::BTreeSet;
-
-use quorate_crd::{FromEnsemble, MigrationStage, MigrationStatus};
-
-pub(super) use self::observe::observe;
-pub use self::observe::{OldEnsemble, OldPod, OldSet};
 pub(super) use self::selectors::selector_patches;
-pub use self::services::OldService;
-pub(super) use self::services::{endpoint_slices, slice_name};
-use super::membership::Membership;
-use super::validate::{InvalidSpec, ValidatedEnsemble, is_dns_label};
-
-/// Longest name of a StatefulSet whose pods have DNS names.
-const SET_NAME_LEN_MAX: usize = 61;
-
-/// The migration that is wanted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MigrationSpec {
-    /// Name of the old StatefulSet.
-    pub set: String,
-    /// Where its servers answer `srvr`.
-    pub client_port: u16,
-    /// How far it is to go.
-    pub stage: MigrationStage,
-    /// How far it was in the last look.
-    pub record: Option<MigrationStatus>,
-}
-
-impl MigrationSpec {
-    pub(super) fn read(
-        from: &FromEnsemble,
-        stage: MigrationStage,
-        record: Option<&MigrationStatus>,
-    ) -> Result<Self, InvalidSpec> {
-        if !is_dns_label(&from.stateful_set, SET_NAME_LEN_MAX) {
-            return Err(InvalidSpec::FromEnsemble("statefulSet"));
-        }
-        // It goes into zoo.cfg.
-        let service = record.map(|record| record.peer_service.as_str());
-        if service.is_some_and(|name| !name.is_empty() && !is_dns_label(name, 63)) {
-            return Err(InvalidSpec::Record("migration"));
-        }
-        let client_port = u16::try_from(from.client_port);
-        Ok(Self {
-            set: from.stateful_set.clone(),
-            client_port: client_port.map_err(|_| InvalidSpec::FromEnsemble("clientPort"))?,
-            stage,
-            record: record.cloned(),
-        })
-    }
-
-    /// Name of the pod of an old server.
-    pub fn pod_of(&self, server_id: u8) -> String {
-        format!("{}-{}", self.set, server_id.saturating_sub(1))
-    }
-
-    /// The Service that gives the old pods their names; `None` as long as the StatefulSet was never seen.
-    pub(super) fn peer_service<'a>(&'a self, old: &'a OldEnsemble) -> Option<&'a str> {
-        let recorded = self.record.as_ref().map(|record| &record.peer_service);
-        let name = recorded.or(old.set.as_ref().map(|set| &set.service));
-        name.map(String::as_str).filter(|name| !name.is_empty())
-    }
-}
-
-impl ValidatedEnsemble {
-    /// The migration, as long as it is not finished.
-    pub fn migrating(&self) -> Option<&MigrationSpec> {
-        self.migration.as_ref().filter(|_| !self.formation.complete)
-    }
-
-    /// The members of the old ensemble, as the new servers are told.
-    pub(super) fn old_members(&self, spec: &MigrationSpec, peer_service: &str) -> Membership {
-        let voters: BTreeSet<u8> = self.founders().voters;
-        let (domain, port) = (self.service_host(peer_service), spec.client_port);
-        let line = |id: &u8| {
-            let pod = spec.pod_of(*id);
-            format!("server.{id}={pod}.{domain}:2888:3888:participant;0.0.0.0:{port}")
-        };
-        Membership {
-            lines: voters.iter().map(line).collect(),
-            voters,
-            ..Membership::default()
-        }
-    }
-}
-
-/// Why the new servers cannot be told where the old ones are.
-pub(super) fn not_found(ensemble: &ValidatedEnsemble, old: &OldEnsemble) -> Option<String> {
-    let spec = ensemble.migrating()?;
-    let (set, namespace) = (&spec.set, &ensemble.namespace);
-    spec.peer_service(old).is_none().then(|| match old.set {
-        Some(_) => format!("StatefulSet {set} has no serviceName, so its pods have no DNS names"),
-        None => format!(
-            "there is no StatefulSet {set} in namespace {namespace}; create the ensemble in the namespace of the old \
-             one, with its name in bootstrap.fromEnsemble.statefulSet"
-        ),
-    })
-}
+pub(super) use self::services::endpoint_slices;

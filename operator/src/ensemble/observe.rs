@@ -6,8 +6,11 @@
 mod changes;
 mod containers;
 mod departures;
+mod old;
+mod old_services;
 mod pods;
 mod prune;
+mod sets;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,32 +22,35 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt};
 use quorate_admin::BackupPage;
 use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
-use self::changes::known_settings;
 pub use self::containers::Fault;
 pub use self::departures::Departure;
+pub use self::old::{OldEnsemble, OldPod, OldSet};
+#[cfg(test)]
+pub(super) use self::old_services::old_services;
+pub use self::old_services::{OLD_SELECTOR_ANNOTATION, OldService, Selector};
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
-pub(super) use self::pods::read_pod;
 use self::prune::to_prune;
 pub use self::prune::{Prunable, PrunableKind};
-pub use self::volumes::ServerVolume;
-use super::backup::BACKUP_ID;
-use super::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION, ensemble_selector};
-use super::certificates::{self, CertificateSource, Certificates};
+pub use self::sets::{ServerSet, SetIdentity};
+pub use self::volumes::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Origin, ServerVolume};
+use super::build::ensemble_selector;
+use super::certificates;
+use super::certificates::Certificates;
 use super::endpoints::Exposure;
 use super::error::{Called, ReconcileError};
-use super::migration::{self, OldEnsemble};
-use super::observers::ObserverGroup;
-use super::validate::{VOTER_ID_MAX, ValidatedEnsemble};
+use super::membership::VOTER_ID_MAX;
+use super::validate::ValidatedEnsemble;
+use super::validate::backup::BACKUP_ID;
+use super::validate::observers::ObserverGroup;
+use super::validate::tls::CertificateSource;
 use crate::members::{MemberReport, Members};
-use crate::quantity::Size;
 
 /// Label of nodes, and with newer Kubernetes of pods, that names their zone.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -100,38 +106,6 @@ pub struct BackupPod {
     pub end: Option<String>,
     /// What the agent says; `None` when it did not answer.
     pub report: Option<BackupPage>,
-}
-
-/// The StatefulSet of a group of servers.
-#[derive(Clone, Debug, Default)]
-pub struct ServerSet {
-    /// Fingerprint of the template that it was last asked for.
-    pub template_fingerprint: Option<String>,
-    /// Revision that new pods get; `None` while the StatefulSet controller lags behind.
-    pub update_revision: Option<String>,
-    /// When it was made.
-    pub created: Option<Timestamp>,
-    /// Number of pods that it is asked for: the ordinals from 0 on.
-    pub voter_replicas: u8,
-    /// Its uid and its version, the preconditions of its deletion.
-    pub identity: SetIdentity,
-    /// The settings in its template, see `ConfigHashes`; `None` before there was such a thing.
-    pub settings_hash: Option<String>,
-    /// The settings that its templates were made with.
-    pub known_settings: KnownSettings,
-    /// Size of the volumes that it makes; `None` where it makes none.
-    pub claim_size: Option<Size>,
-    /// Whether it is on its way out.
-    pub terminating: bool,
-}
-
-/// What tells a StatefulSet from its namesakes, and from itself at another time.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SetIdentity {
-    /// Its uid.
-    pub uid: String,
-    /// Its version.
-    pub version: String,
 }
 
 /// Reads the object itself; `None` when there is nothing to do for it any more.
@@ -243,15 +217,9 @@ async fn old_ensemble<M: Members>(
     // Kubernetes copies the labels of the ensemble's own Services to their slices.
     let mut slices = list::<EndpointSlice>(client, ensemble, "list the EndpointSlices").await?;
     slices.retain(|slice| is_ours(&slice.metadata, ensemble));
-    let old = Box::pin(migration::observe(
-        client,
-        members,
-        (ensemble, spec),
-        &slices,
-    ))
-    .await?;
+    let old = Box::pin(old::observe(client, members, (ensemble, spec), &slices)).await?;
     let services = old.services.iter();
-    let wanted = services.map(|service| migration::slice_name(ensemble, &service.name));
+    let wanted = services.map(|service| ensemble.slice_name(&service.name));
     let wanted: Vec<String> = wanted.collect();
     for slice in slices {
         let (what, metadata) = (
@@ -397,48 +365,6 @@ where
     let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
     let params = ListParams::default().labels(&ensemble_selector(ensemble));
     Ok(api.list(&params).await.called(call)?.items)
-}
-
-impl From<StatefulSet> for ServerSet {
-    fn from(set: StatefulSet) -> Self {
-        let claim_size = claim_size(&set);
-        let settings_hash = settings_hash(&set);
-        let known_settings = known_settings(&set);
-        let status = set.status.unwrap_or_default();
-        let current = status.observed_generation >= set.metadata.generation;
-        Self {
-            template_fingerprint: set
-                .metadata
-                .annotations
-                .and_then(|mut annotations| annotations.remove(TEMPLATE_ANNOTATION)),
-            update_revision: status.update_revision.filter(|_| current),
-            created: set.metadata.creation_timestamp.map(|time| time.0),
-            voter_replicas: set
-                .spec
-                .and_then(|spec| spec.replicas)
-                .map_or(1, |replicas| u8::try_from(replicas).unwrap_or(u8::MAX)),
-            identity: SetIdentity {
-                uid: set.metadata.uid.unwrap_or_default(),
-                version: set.metadata.resource_version.unwrap_or_default(),
-            },
-            settings_hash,
-            known_settings,
-            claim_size,
-            terminating: set.metadata.deletion_timestamp.is_some(),
-        }
-    }
-}
-
-fn settings_hash(set: &StatefulSet) -> Option<String> {
-    let template = set.spec.as_ref()?.template.metadata.as_ref()?;
-    let annotations = template.annotations.as_ref()?;
-    annotations.get(SETTINGS_ANNOTATION).cloned()
-}
-
-fn claim_size(set: &StatefulSet) -> Option<Size> {
-    let claims = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
-    let resources = claims.first()?.spec.as_ref()?.resources.as_ref()?;
-    Size::parse(resources.requests.as_ref()?.get("storage")?)
 }
 
 fn is_ours(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {

@@ -30,7 +30,6 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, Recovery};
 
-pub use conditions::{Condition, ConditionStatus};
 pub(crate) use formation::Forming;
 pub(crate) use observers::Observers;
 pub use quorum::Quorum;
@@ -42,6 +41,7 @@ pub(crate) use volumes::Growth;
 
 use super::build::{self, Claims, ConfigHashes, Servers};
 use super::certificates;
+use super::condition::Condition;
 use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;

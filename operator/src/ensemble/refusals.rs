@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use kube::core::Status;
 use quorate_crd::condition_type;
 
+use super::condition::{Condition, ConditionStatus};
 use super::error::{ReconcileError, is_terminating};
-use super::plan::{Condition, ConditionStatus};
 
 /// Longest text of the API server that is repeated, bytes: the note of an event has room for it.
 const WORDS_LEN_MAX: usize = 640;

@@ -15,7 +15,7 @@ use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use kube::core::Status;
 
-use super::apply::FIELD_MANAGER;
+use super::build::FIELD_MANAGER;
 use super::error::{Called, ReconcileError};
 use super::observe::{Observed, ServerSet};
 use super::refusals::{Refusal, lacks_right};

@@ -14,27 +14,12 @@ use quorate_crd::Formation;
 use super::error::ReconcileError;
 use super::membership::Membership;
 use super::merge_patch::merge_patch;
-use super::observe::{Observed, ServerVolume};
+use super::observe::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, Origin, ServerVolume};
 use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
 
-/// Annotation of a claim: the id of the ensemble whose data is on the volume.
-pub const ENSEMBLE_ID_ANNOTATION: &str = "quorate.dev/ensemble-id";
-
-/// Annotation of a claim: the members of that ensemble, as its status had them last.
-pub const MEMBERS_ANNOTATION: &str = "quorate.dev/members";
-
 /// Longest line of a member that is taken over, bytes.
 const LINE_LEN_MAX: usize = 1024;
-
-/// What a claim says of the ensemble that its data is from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
-    /// The id of the ensemble.
-    pub ensemble_id: Option<String>,
-    /// Its members, as JSON.
-    pub members: Option<String>,
-}
 
 /// Why a new ensemble cannot begin now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,15 +15,14 @@ use quorate_crd::{
 };
 
 pub use self::news::{News, news};
-use super::apply::FIELD_MANAGER;
-use super::backup;
-use super::build::observer_selector;
-use super::certificates::TlsSpec;
-use super::endpoints;
+use super::build::{FIELD_MANAGER, observer_selector};
+use super::condition::{Condition, ConditionStatus};
 use super::error::{Called, ReconcileError};
 use super::observe::Observed;
-use super::plan::{Condition, ConditionStatus, Plan, member_state};
+use super::plan::{Plan, member_state};
 use super::validate::ValidatedEnsemble;
+use super::validate::tls::TlsSpec;
+use super::{backup, endpoints};
 
 /// Composes what must be on record before anything is done: how the ensemble began, and its members.
 /// Everything else is as it was.

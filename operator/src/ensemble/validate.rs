@@ -4,6 +4,17 @@
 //! the rest of the pipeline relies on, so that an older CRD in the cluster cannot mislead it, and
 //! what CEL cannot check cheaply.
 
+pub mod backup;
+mod invalid;
+pub mod issuing;
+mod listeners;
+pub mod migration;
+mod names;
+mod network;
+pub mod observers;
+pub mod tls;
+pub mod windows;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -13,20 +24,21 @@ use k8s_openapi::jiff::SignedDuration;
 use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
-    BACKUP_SUFFIX, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
+    ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
     RESTARTED_AT_ANNOTATION, Recovery, Resources, Spread, Template, Volumes, Voters, ZkEnsemble,
     ZkEnsembleSpec, ZkEnsembleStatus, is_owned, setting,
 };
 
-use super::backup::{BackupSpec, Origin};
-use super::certificates::{CertificateSource, Forbidden, IssuingRules, TlsSpec};
+use self::backup::{BackupSpec, Origin};
+pub use self::invalid::InvalidSpec;
+use self::issuing::{Forbidden, IssuingRules};
+use self::migration::MigrationSpec;
+pub(super) use self::names::DATA_VOLUME;
+use self::observers::ObserverSpec;
+use self::tls::TlsSpec;
+use self::windows::UpdateTimes;
 use super::error::ReconcileError;
-use super::listeners;
 use super::membership::Membership;
-use super::migration::MigrationSpec;
-use super::network;
-use super::observers::ObserverSpec;
-use super::windows::UpdateTimes;
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
 use crate::quantity::Size;
@@ -36,12 +48,6 @@ const NAME_LEN_MAX: usize = 30;
 
 /// Longest key of `zoo.cfg`.
 const KEY_LEN_MAX: usize = 128;
-
-/// Longest name of a Secret.
-const SECRET_NAME_LEN_MAX: usize = 253;
-
-/// Highest id of a voter: ids of observers begin above.
-pub const VOTER_ID_MAX: u8 = 31;
 
 /// Settings of the operator itself that end up in objects.
 #[derive(Clone, Debug)]
@@ -129,87 +135,6 @@ pub struct ValidatedEnsemble {
     pub operator_namespace: String,
     /// Who may reach the servers; `None` where everybody may.
     pub network: Option<NetworkAccess>,
-}
-
-/// Why a spec cannot be carried out; shown in the Degraded condition.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidSpec {
-    /// Too long or not a DNS label.
-    #[error(
-        "metadata.name {0:?} must start with a letter and have 1 to 30 characters of a-z, 0-9 and '-'"
-    )]
-    Name(String),
-    /// Not an allowed number of voters.
-    #[error("voters.replicas is {0}; set 1, 3, 5 or 7")]
-    Replicas(i32),
-    /// Not a time that voters may be unavailable for.
-    #[error("voters.replaceUnavailableAfter is {0:?}; set a time from 1m to 720h, such as 15m")]
-    ReplaceAfter(String),
-    /// Not a window for restarts.
-    #[error(
-        "updates.windows cannot have a window at {0:?} for {1:?}; write for example start 02:30 and a \
-         duration from 10m to 24h, such as 2h"
-    )]
-    UpdateWindow(String, String),
-    /// Not a size.
-    #[error("voters.storage.size is {0:?}; write a number with a unit, such as 10Gi")]
-    StorageSize(String),
-    /// Not a number of observers that these zones can have.
-    #[error(
-        "observers.replicas is {0}; set at least the sum of minReplicas of all zones, and at most 31 for each \
-         zone"
-    )]
-    ObserverReplicas(i32),
-    /// A zone that cannot have observers.
-    #[error(
-        "observers.zones cannot have {0:?}: each zone may occur once, with minReplicas from 0 to 31, and \
-         there are server ids for 7 zones; remove it, or remove another zone and wait until its pods are \
-         deleted"
-    )]
-    ObserverZone(String),
-    /// A name of a Secret that cannot be, or that the operator uses itself.
-    #[error(
-        "tls.secretName {0:?} must be the name of a Secret that the operator does not use itself; give it \
-         another name, or remove tls.secretName"
-    )]
-    SecretName(String),
-    /// A listener that cannot be.
-    #[error("listener {0:?} is not valid: {1}")]
-    Listener(String, &'static str),
-    /// A field about backups that cannot be.
-    #[error("{0} of a backup is {1:?}, which is not valid; see the rules of backup in docs/api.md")]
-    Backup(&'static str, String),
-    /// A Secret or a service account that nobody gave for backups.
-    #[error(
-        "backups may only use Secrets and service accounts whose name ends in {suffix}, and not {0:?}; create one with \
-         such a name",
-        suffix = BACKUP_SUFFIX
-    )]
-    BackupName(String),
-    /// A field about the old ensemble that cannot be.
-    #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/api.md")]
-    FromEnsemble(&'static str),
-    /// A record of the status that only a person can have changed.
-    #[error(
-        "status.{0} was changed by something other than the operator; restore it from a backup of this \
-             object"
-    )]
-    Record(&'static str),
-    /// Not a key of a settings file.
-    #[error("config key {0:?} must have at most 128 letters, digits, '.', '_' and '-'; rename it")]
-    ConfigKey(String),
-    /// A key that belongs to the operator.
-    #[error("config key {0:?} is set by the operator; remove it")]
-    ConfigKeyOwned(String),
-    /// Not the key of a label.
-    #[error(
-        "networkPolicy selects the label {0:?}, which is not a valid label: a key has at most 63 letters, \
-         digits, '.', '_' and '-', optionally after a domain and '/'; correct it"
-    )]
-    LabelKey(String),
-    /// A value with a line break.
-    #[error("the value of config key {0:?} has a line break; write it on one line")]
-    ConfigValue(String),
 }
 
 impl ValidatedEnsemble {
@@ -352,7 +277,7 @@ fn check(
     check_name(name)?;
     check_config(&spec.config)?;
     let tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
-    check_secret_name(name, &tls)?;
+    tls::check_secret_name(name, &tls)?;
     let replicas = parse_replicas(spec.voters.replicas)?;
     let bootstrap = spec.bootstrap.clone().unwrap_or_default();
     let origin = bootstrap
@@ -473,21 +398,6 @@ pub(super) fn is_dns_label(text: &str, len_max: usize) -> bool {
         && !text.ends_with('-')
         && text.len() <= len_max
         && text.bytes().all(plain)
-}
-
-fn check_secret_name(name: &str, tls: &TlsSpec) -> Result<(), InvalidSpec> {
-    let CertificateSource::Secret(secret) = &tls.source else {
-        return Ok(());
-    };
-    let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
-    let own = ["tls", "ca", "tls-issued"]
-        .iter()
-        .any(|tail| *secret == format!("{name}-{tail}"));
-    if own || secret.is_empty() || secret.len() > SECRET_NAME_LEN_MAX || !secret.bytes().all(plain)
-    {
-        return Err(InvalidSpec::SecretName(secret.clone()));
-    }
-    Ok(())
 }
 
 fn check_config(config: &BTreeMap<String, String>) -> Result<(), InvalidSpec> {

@@ -1,52 +1,32 @@
-//! Where the servers of an ensemble are, as they are told: their page shows it. Pure.
+//! Where the servers of an ensemble are: their page shows it. Pure.
 
 use std::collections::BTreeMap;
 
 use quorate_crd::ZkEnsembleStatus;
 
+use super::build::Zones;
 use super::observe::Observed;
 use super::validate::ValidatedEnsemble;
 
-/// Longest name, characters: what Kubernetes allows in a label.
-const NAME_LEN_MAX: usize = 63;
-
-/// Zones by server id.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Zones(BTreeMap<u8, String>);
-
-impl Zones {
-    /// The zones of all servers. A voter without a node has the one that is on record: who looks at the page
-    /// because it is away wants to know where, and what is written does not change with each restart.
-    pub fn of(
-        ensemble: &ValidatedEnsemble,
-        status: &ZkEnsembleStatus,
-        observed: &Observed,
-    ) -> Self {
-        let recorded = status.members.iter();
-        let recorded = recorded.filter_map(|member| Some((member.server_id, member.zone.clone()?)));
-        let mut zones: BTreeMap<u8, String> = recorded.collect();
-        for group in &ensemble.observers.groups {
-            zones.extend(group.wanted().map(|id| (id, group.zone.clone())));
-        }
-        for (zone, group) in &observed.observers {
-            zones.extend(group.pods.keys().map(|id| (*id, zone.clone())));
-        }
-        let seen = observed.voters.iter();
-        zones.extend(seen.filter_map(|(id, pod)| Some((*id, pod.zone.clone()?))));
-        // A server would not start with a name that is none.
-        zones.retain(|_, name| is_name(name));
-        Self(zones)
+/// The zones of all servers. A voter without a node has the one that is on record: who looks at the page
+/// because it is away wants to know where, and what is written does not change with each restart.
+pub fn zones_of(
+    ensemble: &ValidatedEnsemble,
+    status: &ZkEnsembleStatus,
+    observed: &Observed,
+) -> Zones {
+    let recorded = status.members.iter();
+    let recorded = recorded.filter_map(|member| Some((member.server_id, member.zone.clone()?)));
+    let mut zones: BTreeMap<u8, String> = recorded.collect();
+    for group in &ensemble.observers.groups {
+        zones.extend(group.wanted().map(|id| (id, group.zone.clone())));
     }
-
-    /// Each server with its zone.
-    pub fn iter(&self) -> impl Iterator<Item = (u8, &str)> {
-        self.0.iter().map(|(id, zone)| (*id, zone.as_str()))
+    for (zone, group) in &observed.observers {
+        zones.extend(group.pods.keys().map(|id| (*id, zone.clone())));
     }
-}
-
-fn is_name(name: &str) -> bool {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    !name.is_empty() && name.len() <= NAME_LEN_MAX && name.chars().all(plain)
+    let seen = observed.voters.iter();
+    zones.extend(seen.filter_map(|(id, pod)| Some((*id, pod.zone.clone()?))));
+    Zones::new(zones)
 }
 
 #[cfg(test)]
@@ -62,7 +42,7 @@ mod tests {
         status: &ZkEnsembleStatus,
         observed: &Observed,
     ) -> (ZkEnsembleStatus, Vec<String>) {
-        let zones = Zones::of(ensemble, status, observed);
+        let zones = zones_of(ensemble, status, observed);
         let words = zones.iter().map(|(id, zone)| format!("{id} {zone}"));
         let words = words.collect();
         let plan = plan(ensemble, observed, now());

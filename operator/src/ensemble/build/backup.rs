@@ -10,10 +10,10 @@ use k8s_openapi::api::core::v1::{
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 
 use super::files;
-use super::servers::{DATA_VOLUME, Servers};
+use super::servers::Servers;
 use super::statefulset::{DATA_DIR, mount, pod_name, probe, restricted};
-use crate::ensemble::backup::{BackupSpec, Origin, Place, Store, Until};
-use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::backup::{BackupSpec, Origin, Place, Store, Until};
+use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
 /// Name of the container with the agent.
 pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";

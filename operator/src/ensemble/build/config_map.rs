@@ -13,10 +13,9 @@ use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
 use quorate_crd::{bare, setting};
 use sha2::{Digest, Sha256};
 
-use super::{labels, properties, tls};
+use super::{Zones, labels, properties, tls};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::ensemble::zones::Zones;
 
 /// Name of the file in the ConfigMap and below the mount.
 pub(super) const FILE_NAME: &str = "zoo.cfg";

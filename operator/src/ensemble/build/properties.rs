@@ -42,9 +42,9 @@ mod tests {
 
     use super::super::config_map::{DEFAULTS, FILE_NAME, config_map};
     use super::*;
+    use crate::ensemble::build::Zones;
     use crate::ensemble::plan::random_tests::dice::Dice;
     use crate::ensemble::validate::{ValidatedEnsemble, validate};
-    use crate::ensemble::zones::Zones;
     use crate::fixtures::{defaults, ensemble, tls, valid_with_tls};
     use quorate_crd::{ClientTlsMode, PeerTlsMode, bare, is_owned};
 

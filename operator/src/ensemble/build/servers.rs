@@ -12,10 +12,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_crd::{Spread, Template};
 
 use super::config_map::is_earlier;
-use super::labels::{self, Role};
-use crate::ensemble::backup::BACKUP_ID;
-use crate::ensemble::observers::ObserverGroup;
-use crate::ensemble::validate::ValidatedEnsemble;
+use super::labels;
+use super::labels::Role;
+use crate::ensemble::validate::backup::BACKUP_ID;
+use crate::ensemble::validate::observers::ObserverGroup;
+use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
 /// Zones and nodes that are needed at least where the spread is required.
 const DOMAINS_MIN: i32 = 3;
@@ -29,9 +30,6 @@ const NODE_ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Label of nodes with their name.
 const NODE_NAME_LABEL: &str = "kubernetes.io/hostname";
-
-/// Name of the volume with the data.
-pub(in crate::ensemble) const DATA_VOLUME: &str = "data";
 
 /// A set of servers that are alike but for their ids.
 #[derive(Clone, Copy, Debug)]

@@ -20,9 +20,9 @@ use quorate_admin::ADMIN_PORT;
 use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
-use super::servers::{DATA_VOLUME, Servers};
+use super::servers::Servers;
 use super::{Claims, TEMPLATE_ANNOTATION, backup, config_map, files, fingerprint, labels, tls};
-use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
 /// Where the volume is mounted.
 pub(super) const DATA_DIR: &str = "/data";

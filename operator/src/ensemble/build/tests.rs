@@ -6,7 +6,8 @@ use quorate_crd::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::ensemble::certificates::CertificateSource;
+use crate::ensemble::validate::tls::CertificateSource;
+use crate::ensemble::zones::zones_of;
 use crate::fixtures::{healthy, listener, valid, valid_with_observers, valid_with_tls};
 use crate::members::ConfigVersion;
 
@@ -86,7 +87,7 @@ server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
         3,
         &Claims::wanted(&ensemble),
         &ConfigHashes::default(),
-        &Zones::of(&ensemble, &ZkEnsembleStatus::default(), &observed),
+        &zones_of(&ensemble, &ZkEnsembleStatus::default(), &observed),
     )
     .config;
     let digest = &ensemble.operator_digest;
@@ -106,7 +107,7 @@ fn members_and_replicas_change_no_template() {
         when_deleted: Retention::Delete,
     };
     let observed = healthy(&ensemble, 1);
-    let zones = Zones::of(&ensemble, &ZkEnsembleStatus::default(), &observed);
+    let zones = zones_of(&ensemble, &ZkEnsembleStatus::default(), &observed);
     let after = build(
         &ensemble,
         &members,

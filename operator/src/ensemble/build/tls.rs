@@ -4,8 +4,8 @@ use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
 use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsMode};
 
 use super::config_map::is_earlier;
-use crate::ensemble::certificates::{AUTHORITIES, CERTIFICATE, KEY};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
 /// Where the Secret is mounted: as a whole directory, for the kubelet brings no renewal to single files.
 pub(super) const TLS_DIR: &str = "/tls";

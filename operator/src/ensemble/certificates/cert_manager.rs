@@ -181,7 +181,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::ensemble::certificates::CertificateSource;
+    use crate::ensemble::validate::tls::CertificateSource;
     use crate::fixtures::{issuer, valid_with_tls};
 
     fn signed() -> ValidatedEnsemble {

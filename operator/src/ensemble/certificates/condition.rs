@@ -3,13 +3,13 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{PeerTlsMode, condition_type};
 
-use super::CertificateSource;
 use super::cert_manager::Requested;
 use super::decide::renewal;
 use super::names::covers;
 use super::read::{Certificates, Leaf, Seen};
-use crate::ensemble::plan::{Condition, ConditionStatus};
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::tls::CertificateSource;
 
 /// A certificate that somebody else keeps and that ends sooner than this is called short-lived: whoever
 /// should have renewed it did not. Seconds.

@@ -27,17 +27,6 @@ const TRUSTED_MAX: usize = 3;
 /// Last line of a certificate in PEM form.
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
-/// A certificate could not be made.
-#[derive(Debug, thiserror::Error)]
-pub enum IssueError {
-    /// The library refused, or the system gave no random bytes.
-    #[error("cannot create a certificate: {0}")]
-    Rcgen(#[from] rcgen::Error),
-    /// The Secret of the authority is of no use, although it just was.
-    #[error("cannot sign a certificate: {0}")]
-    Authority(String),
-}
-
 /// A certificate and its private key, PEM. It is not to be printed.
 pub(super) struct Pair {
     pub(super) certificate: String,

@@ -7,9 +7,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use quorate_crd::ZkEnsemble;
 
-use super::CERTIFICATE;
 use crate::ensemble::build::MANAGED_BY_SELECTOR;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::tls::CERTIFICATE;
 
 /// Annotation of cert-manager: the request that a Secret was made for.
 const REQUEST_ANNOTATION: &str = "cert-manager.io/certificate-name";

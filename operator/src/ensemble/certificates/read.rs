@@ -11,7 +11,7 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::cert_manager::Requested;
-use super::{AUTHORITIES, CERTIFICATE, KEY};
+use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
 /// Annotation of the Secret with the certificate: since when its authorities are those that are there.
 pub(super) const TRUSTED_SINCE_ANNOTATION: &str = "quorate.dev/trusted-since";

@@ -15,17 +15,15 @@ use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cert_manager;
 use super::decide::Due;
-use super::issue::{self, IssueError, Pair};
-use super::keeper;
-use super::names;
+use super::issue::Pair;
 use super::read::{Certificates, Seen, TRUSTED_SINCE_ANNOTATION, text};
-use super::{AUTHORITIES, CERTIFICATE, KEY};
-use crate::ensemble::apply::FIELD_MANAGER;
+use super::{cert_manager, issue, keeper, names};
 use crate::ensemble::build;
-use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::build::FIELD_MANAGER;
+use crate::ensemble::error::{Called, IssueError, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
 /// Type of Secrets with a certificate and its key.
 const TYPE: &str = "kubernetes.io/tls";

@@ -6,10 +6,12 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use quorate_crd::Listener;
 
-use super::decide::{self, renewal};
+use super::decide;
+use super::decide::renewal;
 use super::secrets::{Secrets, make};
 use super::*;
-use crate::ensemble::plan::{Condition, ConditionStatus};
+use crate::ensemble::condition::{Condition, ConditionStatus};
+use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 use crate::fixtures::{issuer, listener, now, seconds_ago, valid_with_tls};
 
 const DAY_S: i64 = 86_400;

@@ -125,9 +125,8 @@ fn holds(pod: &Value, template: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::build::{Claims, ConfigHashes, build};
+    use crate::ensemble::build::{Claims, ConfigHashes, Zones, build};
     use crate::ensemble::validate::ValidatedEnsemble;
-    use crate::ensemble::zones::Zones;
     use crate::fixtures::valid;
     use quorate_crd::Spread;
 

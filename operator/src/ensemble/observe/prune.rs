@@ -6,7 +6,8 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{claim_size, is_ours};
+use super::is_ours;
+use super::sets::claim_size;
 use crate::ensemble::build::pdb;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -123,9 +124,8 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
     use super::*;
-    use crate::ensemble::build::{Claims, ConfigHashes, build};
-    use crate::ensemble::observers::ObserverSpec;
-    use crate::ensemble::zones::Zones;
+    use crate::ensemble::build::{Claims, ConfigHashes, Zones, build};
+    use crate::ensemble::validate::observers::ObserverSpec;
     use crate::fixtures::{valid, valid_with_backup, valid_with_observers};
     use crate::quantity::Size;
 

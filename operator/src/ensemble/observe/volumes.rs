@@ -12,9 +12,24 @@ use kube::api::{Api, ListParams};
 use super::containers::shorten;
 use crate::ensemble::build::voter_selector;
 use crate::ensemble::error::{Called, ReconcileError};
-use crate::ensemble::retained::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Origin};
-use crate::ensemble::validate::{VOTER_ID_MAX, ValidatedEnsemble};
+use crate::ensemble::membership::VOTER_ID_MAX;
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::quantity::Size;
+
+/// Annotation of a claim: the id of the ensemble whose data is on the volume.
+pub const ENSEMBLE_ID_ANNOTATION: &str = "quorate.dev/ensemble-id";
+
+/// Annotation of a claim: the members of that ensemble, as its status had them last.
+pub const MEMBERS_ANNOTATION: &str = "quorate.dev/members";
+
+/// What a claim says of the ensemble that its data is from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Origin {
+    /// The id of the ensemble.
+    pub ensemble_id: Option<String>,
+    /// Its members, as JSON.
+    pub members: Option<String>,
+}
 
 /// The kind of a claim's owner that takes the claim with it.
 const SET_KIND: &str = "StatefulSet";

@@ -2,12 +2,12 @@
 
 use quorate_crd::condition_type;
 
-use super::conditions::{Condition, ConditionStatus};
 use super::{RestartReason, Step};
-use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::Servers;
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::backup::BACKUP_ID;
 
 /// Restarts the server whose files are backed up if its pod is from an older template. It has no clients and no vote,
 /// and the agent catches up. Nobody waits for it.

@@ -8,67 +8,16 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::condition_type;
 
-use self::ConditionStatus::{False, True, Unknown};
 use self::faults::is_unready;
 use super::{
     Forming, Growth, Observers, PROGRESS_DEADLINE_S, Quorum, Rollout, START_GRACE_S, Scaling,
     Settings, Step, seconds_since, serves,
 };
+use crate::ensemble::condition::ConditionStatus::{False, True, Unknown};
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::{backup, certificates};
-
-/// Status of a condition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConditionStatus {
-    /// It holds.
-    True,
-    /// It does not hold.
-    False,
-    /// It cannot be told.
-    Unknown,
-}
-
-impl ConditionStatus {
-    /// As the API writes it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::True => "True",
-            Self::False => "False",
-            Self::Unknown => "Unknown",
-        }
-    }
-}
-
-/// One condition without its times.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Condition {
-    /// Type of the condition.
-    pub kind: &'static str,
-    /// Whether it holds.
-    pub status: ConditionStatus,
-    /// A constant for programs.
-    pub reason: &'static str,
-    /// A sentence for people.
-    pub message: String,
-}
-
-impl Condition {
-    /// Puts a condition together.
-    pub fn new(
-        kind: &'static str,
-        status: ConditionStatus,
-        reason: &'static str,
-        message: impl Into<String>,
-    ) -> Self {
-        Self {
-            kind,
-            status,
-            reason,
-            message: message.into(),
-        }
-    }
-}
 
 /// All that conditions are drawn from.
 pub(super) struct Facts<'a> {

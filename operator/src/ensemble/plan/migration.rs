@@ -16,11 +16,11 @@ use super::{
     Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, recovery, rollout,
     seconds_since, serves, settings,
 };
-use crate::ensemble::build::{self, Claims, Servers};
-use crate::ensemble::certificates;
-use crate::ensemble::migration::MigrationSpec;
+use crate::ensemble::build::{Claims, Servers};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::migration::MigrationSpec;
+use crate::ensemble::{build, certificates};
 use crate::members::VoteAction;
 
 /// How long an old server that has returned may still know the address of a new one under an old name, s: the caches
@@ -107,7 +107,7 @@ pub(super) fn keep_stopped(ensemble: &ValidatedEnsemble, observed: &Observed, pl
         migration: Some(MigrationStatus {
             state: MigrationState::Finished,
             moved: moved.unwrap_or_default(),
-            peer_service: spec.peer_service(&observed.old).unwrap_or("").to_owned(),
+            peer_service: observed.old.peer_service(spec).unwrap_or("").to_owned(),
             services: services.map(|service| service.name.clone()).collect(),
             ..MigrationStatus::default()
         }),

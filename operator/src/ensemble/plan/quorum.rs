@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::ensemble::membership::Membership;
+use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::observe::Observed;
-use crate::ensemble::validate::{VOTER_ID_MAX, ValidatedEnsemble};
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{Learner, MemberReport, ReportedRole};
 
 /// The ensemble as its servers describe it.

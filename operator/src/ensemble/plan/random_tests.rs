@@ -25,6 +25,7 @@ use world::{SetVersion, World};
 use super::formation::begun;
 use super::{Plan, Step, plan_towards};
 use crate::ensemble::build::Servers;
+use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;
 
@@ -303,7 +304,7 @@ fn settle(world: &mut World, dice: &mut Dice, mutant: Option<Mutant>) -> Result<
 fn rests(world: &World, dice: &mut Dice) -> bool {
     let (_, plan) = look(world, dice, 0);
     let ready = plan.conditions.iter().any(|condition| {
-        condition.kind == condition_type::READY && condition.status == super::ConditionStatus::True
+        condition.kind == condition_type::READY && condition.status == ConditionStatus::True
     });
     let members = world.servers.members();
     ready

@@ -16,14 +16,13 @@ use quorate_crd::{
 };
 
 use super::*;
-use crate::ensemble::build::{self, Claims, Servers};
+use crate::ensemble::build;
+use crate::ensemble::build::{Claims, Servers, Zones};
 use crate::ensemble::validate::validate;
-use crate::ensemble::zones::Zones;
 use crate::fixtures::{
     backup, defaults, ensemble, healthy, issuer, listener, now, tls, valid, voter,
 };
-use crate::members::ConfigVersion;
-use crate::members::{History, Learner};
+use crate::members::{ConfigVersion, History, Learner};
 
 /// The additions to pods, to be changed.
 fn template(spec: &mut ZkEnsembleSpec) -> &mut Template {

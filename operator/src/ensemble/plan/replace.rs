@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::{Quorum, seconds_since, serves};
+use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::observe::{Observed, ServerPod};
-use crate::ensemble::validate::{VOTER_ID_MAX, ValidatedEnsemble};
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// The ids of the servers that are to vote while these are lost.
 pub(super) fn wanted(ensemble: &ValidatedEnsemble, lost: &BTreeSet<u8>) -> BTreeSet<u8> {

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crd::condition_type;
 
-use super::conditions::{Condition, ConditionStatus, Facts};
+use super::conditions::Facts;
+use crate::ensemble::condition::{Condition, ConditionStatus};
 
 impl Facts<'_> {
     /// Whether one voter may leave now without a loss of the quorum.

@@ -13,12 +13,13 @@ use quorate_admin::RUNTIME_KEYS;
 use quorate_admin::status::SettingsPage;
 use quorate_crd::{bare, condition_type, operation_type};
 
-use super::conditions::{Condition, ConditionStatus, Facts, shorten};
+use super::conditions::{Facts, shorten};
 use super::seconds_since;
-use crate::ensemble::backup::BACKUP_ID;
 use crate::ensemble::build::{ConfigHashes, Servers, settings_revision, template_fingerprint};
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::backup::BACKUP_ID;
 
 /// How long servers may take, s: a kubelet brings a changed ConfigMap within two minutes.
 const TAKEN_WITHIN_S: i64 = 300;

@@ -6,6 +6,7 @@ use quorate_crd::condition_type::{
 use quorate_crd::{Day, Updates, Window};
 
 use super::*;
+use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::observe::Fault;
 use crate::ensemble::validate::validate;
 use crate::fixtures::{defaults, ensemble, healthy, now, seconds_ago, valid, valid_with_tls};

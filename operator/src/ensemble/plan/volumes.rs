@@ -7,9 +7,10 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Retention, condition_type};
 
-use super::conditions::{Condition, ConditionStatus, Facts, counted};
+use super::conditions::{Facts, counted};
 use super::{Observers, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since};
 use crate::ensemble::build::Claims;
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
 

@@ -15,11 +15,10 @@ use super::store::{Answer, Store, target, text};
 use super::witness::Witness;
 use super::{NAME, clock};
 use crate::calls::Target;
-use crate::ensemble::certificates::IssuingRules;
-use crate::ensemble::membership::Membership;
+use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::plan::random_tests::dice::Dice;
 use crate::ensemble::plan::random_tests::servers::Servers;
-use crate::ensemble::validate::VOTER_ID_MAX;
+use crate::ensemble::validate::issuing::IssuingRules;
 use crate::members::{
     ConfigVersion, Credential, History, MemberReport, ReportedConfig, ReportedRole,
 };

@@ -9,7 +9,7 @@ use super::process::{End, live};
 use super::scenario::{lease_runs_out, tell};
 use super::store::{target, text};
 use super::{NAME, World, clock};
-use crate::ensemble::certificates::IssuingRules;
+use crate::ensemble::validate::issuing::IssuingRules;
 use crate::failpoints::Failpoints;
 
 /// Reconciles after which nothing more comes where something is refused.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::ensemble::validate::VOTER_ID_MAX;
+use crate::ensemble::membership::VOTER_ID_MAX;
 
 /// What was seen, and the first thing that must not be.
 #[derive(Clone, Debug, Default)]

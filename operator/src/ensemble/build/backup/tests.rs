@@ -3,9 +3,8 @@
 use quorate_crd::{Bootstrap, FromBackup};
 use serde_json::{Value, json};
 
-use crate::ensemble::build::{Claims, ConfigHashes, Resources, build};
+use crate::ensemble::build::{Claims, ConfigHashes, Resources, Zones, build};
 use crate::ensemble::validate::{ValidatedEnsemble, validate};
-use crate::ensemble::zones::Zones;
 use crate::fixtures::{
     backup, defaults, ensemble, from_backup, valid, valid_from_backup, valid_with_backup,
 };

@@ -1,7 +1,10 @@
+use k8s_openapi::api::core::v1::{PodTemplateSpec, Service};
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::ensemble::migration::{OldPod, selector_patches};
+use crate::ensemble::migration::selector_patches;
+use crate::ensemble::observe::{OldPod, old_services};
 use crate::fixtures::{healthy, valid_from_ensemble};
 
 fn service(name: &str, spec: &Value) -> Service {

@@ -131,11 +131,12 @@ fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_win
         joining.created = Some(seconds_ago(5));
         observed.voters.insert(id, joining);
     }
-    ensemble.updates = crate::ensemble::windows::UpdateTimes::read(Some(&quorate_crd::Updates {
-        paused: true,
-        windows: Vec::new(),
-    }))
-    .unwrap();
+    ensemble.updates =
+        crate::ensemble::validate::windows::UpdateTimes::read(Some(&quorate_crd::Updates {
+            paused: true,
+            windows: Vec::new(),
+        }))
+        .unwrap();
     let step = plan(&ensemble, &observed, now()).step;
     assert!(
         matches!(

@@ -3,8 +3,9 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{MemberState, condition_type};
 
-use super::{Condition, ConditionStatus, Facts, shorten};
+use super::{Facts, shorten};
 use crate::ensemble::build::{RESTORE_CONTAINER, SERVER_CONTAINER};
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Fault, ServerPod};
 use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};
 

@@ -2,7 +2,8 @@
 
 use quorate_crd::{Operation, condition_type, operation_type};
 
-use super::{Condition, ConditionStatus, DATA_LOST, Facts, counted};
+use super::{DATA_LOST, Facts, counted};
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::plan::{
     Forming, Growth, PROGRESS_DEADLINE_S, Rollout, Scaling, Settings, Step,
 };

@@ -8,7 +8,8 @@ use quorate_crd::{
 use super::Next;
 use super::voters::Voters;
 use crate::ensemble::certificates;
-use crate::ensemble::plan::{Condition, ConditionStatus, START_GRACE_S, seconds_since, serves};
+use crate::ensemble::condition::{Condition, ConditionStatus};
+use crate::ensemble::plan::{START_GRACE_S, seconds_since, serves};
 
 /// All conditions, and the operation.
 pub(super) fn of(

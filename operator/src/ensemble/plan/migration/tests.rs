@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorate_crd::condition_type;
 
 use super::*;
-use crate::ensemble::migration::{OldPod, OldSet};
+use crate::ensemble::observe::{OldPod, OldSet};
 use crate::ensemble::plan::random_tests::dice::Dice;
 use crate::ensemble::plan::tests::condition;
 use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};

@@ -7,11 +7,11 @@ use quorate_crd::{
 };
 
 use super::Next;
-use crate::ensemble::migration::MigrationSpec;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::quorum::{followed, report_of};
 use crate::ensemble::plan::{Place, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
 
 /// The old and the new servers.
@@ -300,7 +300,7 @@ impl<'a> Voters<'a> {
         };
         MigrationStatus {
             state: self.state(),
-            peer_service: self.spec.peer_service(old).unwrap_or("").to_owned(),
+            peer_service: old.peer_service(self.spec).unwrap_or("").to_owned(),
             moved: self.moved.iter().copied().collect(),
             returning: self.returning,
             blockers: self.blockers(),

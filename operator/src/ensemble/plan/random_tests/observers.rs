@@ -8,7 +8,7 @@ use super::dice::Dice;
 use super::pods::Pod;
 use super::world::{GRACE_S, at, name};
 use crate::ensemble::observe::{ObserverPods, ServerPod, ServerSet};
-use crate::ensemble::observers::ObserverGroup;
+use crate::ensemble::validate::observers::ObserverGroup;
 use crate::members::{History, MemberReport, ReportedConfig, ReportedRole};
 
 /// The zones with the first id of each.

@@ -9,17 +9,18 @@ use quorate_crd::recovery_request::Request;
 use quorate_crd::{Formation, Recovery};
 
 use super::dice::Dice;
-use super::observers::{self, Observers};
+use super::observers::Observers;
 use super::pods::Pod;
-use super::servers::{self, Disk};
+use super::servers::Disk;
 use super::volumes::{Volumes, gib};
-use crate::ensemble::backup::Origin;
+use super::{observers, servers};
 use crate::ensemble::build::Servers;
-use crate::ensemble::membership::Membership;
+use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::observe::{BackupPod, Observed, ServerPod, ServerSet, SetIdentity};
-use crate::ensemble::observers::ObserverSpec;
 use crate::ensemble::plan::{Plan, Step};
-use crate::ensemble::validate::{VOTER_ID_MAX, ValidatedEnsemble};
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::backup::Origin;
+use crate::ensemble::validate::observers::ObserverSpec;
 use crate::fixtures::valid;
 use crate::members::MemberReport;
 

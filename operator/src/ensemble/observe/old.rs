@@ -12,11 +12,11 @@ use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION};
 
-use super::MigrationSpec;
-use super::services::{OldService, old_services};
 use crate::ensemble::error::{Called, ReconcileError};
-use crate::ensemble::observe::read_pod;
+use crate::ensemble::observe::old_services::{OldService, old_services};
+use crate::ensemble::observe::pods::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{Members, OldReport};
 
 /// What was found of the old ensemble.
@@ -57,7 +57,7 @@ pub struct OldPod {
 }
 
 /// Reads it. `slices` are the ensemble's own.
-pub(in crate::ensemble) async fn observe<M: Members>(
+pub(super) async fn observe<M: Members>(
     client: &Client,
     members: &M,
     (ensemble, spec): (&ValidatedEnsemble, &MigrationSpec),
@@ -126,5 +126,27 @@ fn old_set(set: &StatefulSet, ensemble: &ValidatedEnsemble) -> OldSet {
         is_given: set.annotations().get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name),
         is_of_operator: set.labels().contains_key(ENSEMBLE_LABEL),
         deletes_volumes: when_scaled.as_deref() == Some("Delete"),
+    }
+}
+
+impl OldEnsemble {
+    /// The Service that gives the old pods their names; `None` as long as the StatefulSet was never seen.
+    pub fn peer_service<'a>(&'a self, spec: &'a MigrationSpec) -> Option<&'a str> {
+        let recorded = spec.record.as_ref().map(|record| &record.peer_service);
+        let name = recorded.or(self.set.as_ref().map(|set| &set.service));
+        name.map(String::as_str).filter(|name| !name.is_empty())
+    }
+
+    /// Why the new servers cannot find the old ones.
+    pub fn not_found(&self, ensemble: &ValidatedEnsemble) -> Option<String> {
+        let spec = ensemble.migrating()?;
+        let (set, namespace) = (&spec.set, &ensemble.namespace);
+        self.peer_service(spec).is_none().then(|| match self.set {
+        Some(_) => format!("StatefulSet {set} has no serviceName, so its pods have no DNS names"),
+        None => format!(
+            "there is no StatefulSet {set} in namespace {namespace}; create the ensemble in the namespace of the old \
+             one, with its name in bootstrap.fromEnsemble.statefulSet"
+        ),
+    })
     }
 }

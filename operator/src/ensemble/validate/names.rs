@@ -2,15 +2,22 @@
 
 use quorate_crd::Listener;
 
-use super::build::DATA_VOLUME;
-use super::certificates::CertificateSource;
+use super::ValidatedEnsemble;
 use super::observers::ObserverGroup;
-use super::validate::ValidatedEnsemble;
+use super::tls::CertificateSource;
+
+/// Name of the volume with the data.
+pub(in crate::ensemble) const DATA_VOLUME: &str = "data";
 
 impl ValidatedEnsemble {
     /// Name of the pod of a voter: its id is its ordinal plus one.
     pub fn pod_of(&self, server_id: u8) -> String {
         format!("{}-{}", self.voter_set_name(), server_id.saturating_sub(1))
+    }
+
+    /// Name of the EndpointSlice for a Service of the old ensemble.
+    pub fn slice_name(&self, service: &str) -> String {
+        format!("{service}-quorate-{}", self.name)
     }
 
     /// The DNS name of that pod, by which the servers find each other.

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use quorate_crd::{Updates, Window};
 
-use super::validate::InvalidSpec;
+use super::InvalidSpec;
 
 const MINUTE_S: i64 = 60;
 const DAY_S: i64 = 86_400;

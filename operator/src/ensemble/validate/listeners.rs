@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_crd::{ClientTlsMode, Listener, ListenerTls};
 
-use super::certificates::TlsSpec;
 use super::network::is_label_key;
-use super::validate::{InvalidSpec, is_label};
+use super::tls::TlsSpec;
+use super::{InvalidSpec, is_label};
 
 /// Listeners at most.
 const LISTENERS_MAX: usize = 8;

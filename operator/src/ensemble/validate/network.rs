@@ -4,7 +4,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use quorate_crd::NetworkAccess;
 
-use super::validate::InvalidSpec;
+use super::InvalidSpec;
 
 /// Longest prefix and longest name of the key of a label.
 const PREFIX_LEN_MAX: usize = 253;

@@ -11,7 +11,8 @@ use quorate_crd::{
     ZkEnsembleStatus,
 };
 
-use super::validate::{InvalidSpec, VOTER_ID_MAX, requirements};
+use super::{InvalidSpec, requirements};
+use crate::ensemble::membership::VOTER_ID_MAX;
 
 /// Ids of one block.
 const BLOCK: u8 = VOTER_ID_MAX + 1;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use quorate_crd::{IssuerRef, Listener};
 
-use super::TlsSpec;
+use super::tls::TlsSpec;
 
 /// The group of issuers that stand without one.
 const GROUP: &str = "cert-manager.io";
@@ -181,7 +181,7 @@ fn is_dns_name(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::certificates::CertificateSource;
+    use crate::ensemble::validate::tls::CertificateSource;
     use crate::fixtures::{issuer, listener};
     use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
