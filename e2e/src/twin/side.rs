@@ -3,8 +3,10 @@
 //! Behind every burst goes a ping, whose reply says that everything before it was answered; so no
 //! answer has to be counted or waited for by time. The other connections get one too, for their
 //! events. In an ensemble a sync goes before that one, and it is asked again until it tells the
-//! newest transaction that any server told: another server may be behind, and so may be the
+//! newest transaction that any server reported: another server may be behind, and so may be the
 //! leader, whose sync waits for nothing.
+
+mod greetings;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -68,7 +70,7 @@ pub struct Side {
     prefix: String,
     /// What its answers are put into words with.
     pub known: Known,
-    /// The newest transaction that any server told, counted from where the script began.
+    /// The newest transaction that any server reported, counted from where the script began.
     newest: i64,
     conns: BTreeMap<u8, Conn>,
     sessions: BTreeMap<u8, Kept>,
@@ -165,52 +167,6 @@ impl Side {
             prefix: &self.prefix,
             base: self.known.base,
         }
-    }
-
-    /// The connect request with its length.
-    fn greeting(&self, hello: &Hello) -> Vec<u8> {
-        let zeros = |length: usize| vec![0; length];
-        let kept = |slot: &u8| {
-            let kept = self.sessions.get(slot);
-            kept.map(|kept| (kept.id, kept.password.clone()))
-        };
-        let (id, password) = match &hello.session {
-            Session::New => (0, hello.password.map(zeros)),
-            Session::Of(slot) => {
-                let (id, password) = kept(slot).unwrap_or((1, zeros(16)));
-                (id, Some(password))
-            }
-            Session::Forged(slot) => {
-                let (id, mut password) = kept(slot).unwrap_or((1, zeros(16)));
-                password.reverse();
-                (id, Some(password))
-            }
-            Session::Stranger(id) => (*id, Some(Known::password(*id))),
-        };
-        let seen = hello.seen.map_or(0, |seen| seen + self.known.base);
-        let mut body = Vec::with_capacity(48);
-        body.extend_from_slice(&hello.version.to_be_bytes());
-        body.extend_from_slice(&seen.to_be_bytes());
-        body.extend_from_slice(&hello.timeout.to_be_bytes());
-        body.extend_from_slice(&id.to_be_bytes());
-        match password {
-            None => body.extend_from_slice(&(-1i32).to_be_bytes()),
-            Some(password) => {
-                let length = i32::try_from(password.len()).unwrap_or(i32::MAX);
-                body.extend_from_slice(&length.to_be_bytes());
-                body.extend_from_slice(&password);
-            }
-        }
-        if let Some(read_only) = hello.read_only {
-            body.push(u8::from(read_only));
-        }
-        if let Some(cut) = hello.cut {
-            body.truncate(cut);
-        }
-        let length = i32::try_from(body.len()).unwrap_or(i32::MAX);
-        let mut out = length.to_be_bytes().to_vec();
-        out.extend_from_slice(&body);
-        out
     }
 
     fn connect(&mut self, conn: u8, place: Place, tls: Option<&str>) -> Result<&mut Conn> {
@@ -349,7 +305,7 @@ impl Side {
         Ok(())
     }
 
-    /// Asks the connections that told an older transaction than others until they tell the newest.
+    /// Asks the connections that reported an older transaction than others until they tell the newest.
     fn catch_up(&mut self, out: &mut Heards) -> Result<()> {
         let newest = out.iter().filter_map(|(_, item)| item.zxid()).max();
         self.newest = self.newest.max(newest.unwrap_or_default());
@@ -373,41 +329,6 @@ impl Side {
             let mut heard = Vec::new();
             self.hear(number, false, &mut heard)?;
             out.splice(at..=at, heard);
-        }
-        Ok(())
-    }
-
-    fn greeted(&mut self, number: u8, place: Place, out: &mut Heards) -> Result<()> {
-        let Some(conn) = self.conns.get_mut(&number) else {
-            bail!("connection {number} was not opened");
-        };
-        match conn.link.hear(ANSWER_LIMIT)? {
-            Heard::Frame(frame) => {
-                conn.greeted = true;
-                let (item, session) = greeting(&frame, &mut self.known);
-                out.push((number, item));
-                match session {
-                    Some((id, password)) => {
-                        let kept = Kept {
-                            id,
-                            password,
-                            place,
-                        };
-                        self.sessions.insert(number, kept);
-                        if self.ensemble {
-                            let bytes = conn.fence(true);
-                            conn.link.send(&bytes);
-                            self.hear(number, false, out)?;
-                        }
-                    }
-                    None => self.hear(number, true, out)?,
-                }
-            }
-            Heard::Closed(rest) => {
-                self.conns.remove(&number);
-                out.push((number, Item::Closed(rest)));
-            }
-            Heard::Silence => out.push((number, Item::Silence)),
         }
         Ok(())
     }
@@ -585,32 +506,4 @@ fn text(link: &mut Link) -> Result<Item> {
         Heard::Frame(frame) => Item::Stray(frame),
         Heard::Silence => Item::Silence,
     })
-}
-
-/// Takes a connect response apart; also the session, when there is one.
-fn greeting(frame: &[u8], known: &mut Known) -> (Item, Option<(i64, Vec<u8>)>) {
-    if !GREETING_LENGTHS.contains(&frame.len()) {
-        return (Item::Reply(FENCE, reply::reply(FENCE, frame, known)), None);
-    }
-    let mut cursor = Cursor::new(frame);
-    let mut fields = Vec::new();
-    let mut session = None;
-    let mut read = || -> Option<()> {
-        fields.push(("version", Value::Number(cursor.int()?.into())));
-        fields.push(("timeOut", Value::Number(cursor.int()?.into())));
-        let id = cursor.long()?;
-        fields.push(("session", known.session(id)));
-        let password = cursor.bytes()??;
-        let word = if id != 0 && password == Known::password(id) {
-            session = Some((id, password));
-            Value::Mapped("its password".to_owned())
-        } else {
-            Value::Bytes(Some(password))
-        };
-        fields.push(("password", word));
-        Some(())
-    };
-    let _read_whole: Option<()> = read();
-    fields.push(("rest", Value::Rest(cursor.rest().to_vec())));
-    (Item::Greeting(fields), session)
 }

@@ -12,11 +12,13 @@ pub(crate) mod ballot;
 mod clients;
 pub(crate) mod configs;
 pub(crate) mod disk;
+mod elections;
 mod form;
 pub(crate) mod held;
 pub(crate) mod local;
 mod outvoted;
 mod read_only;
+mod report;
 mod role;
 pub(crate) mod role_change;
 mod snapshots;
@@ -25,19 +27,16 @@ mod worth;
 
 use std::collections::VecDeque;
 
-use zk_wire::election::{Notification, ServerState};
-use zk_wire::membership::{Membership, Role as MemberRole};
-use zk_wire::{Round, SessionId, Sid, Zxid};
+use zk_wire::Sid;
+use zk_wire::election::ServerState;
 
 use crate::config::PeerConfig;
-use crate::db::{Entry, HistoryState, Recovery};
-use crate::election::{Looking, Outcome, Vote};
+use crate::db::{Entry, Recovery};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
 use crate::request::order::NewClient;
-use crate::status::{ElectionCause, ElectionStatus, PeerEvent, Phase, Status};
+use crate::status::{ElectionCause, PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::leader::{Leading, RoleOver};
-use crate::zab::learner::Learner;
 
 use ballot::Next;
 use local::Local;
@@ -279,154 +278,6 @@ impl Peer {
         self.disk_done(seq, now, out)
     }
 
-    /// Looks for a leader as soon as everything that was logged is durable.
-    fn look_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() {
-            return;
-        }
-        let successor = match self.local.ballot.next.take() {
-            Some(Next::Designated { leader, cause }) => {
-                self.local.ballot.cause = cause;
-                self.follow_designated(leader, now, out);
-                return;
-            }
-            Some(Next::VoteFor { to, cause }) => {
-                self.local.ballot.cause = cause;
-                Some(to)
-            }
-            None => None,
-        };
-        if let Some(leader) = self.local.ballot.designated.take() {
-            // The vote is the one that the reconfiguration made.
-            self.local.ballot.cause = ElectionCause::Reconfig;
-            let outcome = Outcome {
-                vote: self.local.ballot.vote,
-                leader,
-                round: self.local.ballot.round,
-            };
-            let patience_ms = self.local.ticks(self.local.cfg.init_limit);
-            self.begin_role(outcome, (0, None), patience_ms, now, out);
-            return;
-        }
-        let local = &mut self.local;
-        let vote = successor.map_or_else(|| local.own_vote(), |to| local.transfer_vote(to));
-        let mut looking = Looking::new(
-            local.cfg.sid,
-            vote,
-            local.ballot.round,
-            &local.ensemble,
-            now.mono,
-            local.cfg.bugs.vote_ignores_zxid(),
-            out,
-        );
-        looking.has_lost(local.ballot.lost_leader.take());
-        // Who joins may have a vote already in a config that it has not heard of.
-        let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
-            || local.cfg.joining == Some(MemberRole::Participant);
-        if !local.has_vote() && may_be_asked {
-            looking.without_vote();
-        }
-        local.ballot.round = looking.round();
-        Local::event_phase(ServerState::Looking, Phase::Election, None, out);
-        let outcome = looking.start(&local.ensemble, now.mono);
-        self.role = Role::Looking(Box::new(looking));
-        self.elected(outcome, now, out);
-        for (from, notification) in std::mem::take(&mut self.local.ballot.early_votes) {
-            if matches!(self.role, Role::Looking(_)) {
-                self.notification(from, &notification, now, out);
-            }
-        }
-    }
-
-    /// Tells now and then that nobody is elected.
-    fn report_election(&mut self, now: Now, out: &mut Outputs) {
-        if let Role::Looking(looking) = &mut self.role
-            && looking.report_is_due()
-        {
-            let local = &self.local;
-            let election = looking.status(&local.ensemble, &local.ballot.heard, local.started);
-            out.push(Output::Event(PeerEvent::ElectionGoesOn {
-                election: Box::new(election),
-                at: now.mono,
-            }));
-        }
-    }
-
-    fn elected(&mut self, outcome: Option<Outcome>, now: Now, out: &mut Outputs) {
-        let (Some(outcome), Role::Looking(looking)) = (outcome, &self.role) else {
-            return;
-        };
-        // Others may still follow the server that this one was before it lost its history.
-        let leads = outcome.leader == self.local.cfg.sid;
-        let may_lead = self.local.has_vote() || self.local.cfg.bugs.lost_history_leads();
-        if leads && !may_lead {
-            return;
-        }
-        let took_ms = u64::try_from(now.mono.since(looking.since).as_millis()).unwrap_or(u64::MAX);
-        let patience_ms = self.local.ticks(self.local.cfg.init_limit);
-        let local = &self.local;
-        let election = looking.status(&local.ensemble, &local.ballot.heard, local.started);
-        let took = (took_ms, Some(Box::new(election)));
-        self.begin_role(outcome, took, patience_ms, now, out);
-    }
-
-    /// Goes on under the leader that the last one named, without an election: in the round after
-    /// the last, so that its vote is comparable. It has less time than one that was elected.
-    fn follow_designated(&mut self, leader: Sid, now: Now, out: &mut Outputs) {
-        let local = &self.local;
-        let vote = Vote {
-            leader: Some(leader),
-            zxid: Some(local.last_logged),
-            epoch: Some(local.epochs.current),
-        };
-        let round = Round(local.ballot.round.0 + 1);
-        let outcome = Outcome {
-            vote,
-            leader,
-            round,
-        };
-        let patience_ms = local.ticks(local.cfg.sync_limit);
-        self.begin_role(outcome, (0, None), patience_ms, now, out);
-        if let Role::Learner(learner) = &mut self.role {
-            learner.knows_leader();
-        }
-    }
-
-    /// Leads, follows or observes: on the word of an election, of the last leader, or of a
-    /// reconfiguration.
-    fn begin_role(
-        &mut self,
-        outcome: Outcome,
-        (took_ms, election): (u64, Option<Box<ElectionStatus>>),
-        patience_ms: u64,
-        now: Now,
-        out: &mut Outputs,
-    ) {
-        out.push(Output::Event(PeerEvent::Elected {
-            leader: outcome.leader,
-            took_ms,
-            cause: self.local.ballot.cause,
-            election,
-        }));
-        self.local.stop_read_only(out);
-        let local = &mut self.local;
-        local.resuming.epoch_end.elected(now.mono);
-        local.role_no += 1;
-        local.ballot.vote = outcome.vote;
-        local.ballot.round = outcome.round;
-        let leader = Some(outcome.leader);
-        if outcome.leader == local.cfg.sid {
-            Local::event_phase(ServerState::Leading, Phase::Discovery, leader, out);
-            let leading = Leading::new(local, patience_ms, now, out);
-            self.role = Role::Leading(Box::new(leading));
-        } else {
-            let state = self.learner_state();
-            Local::event_phase(state, Phase::Discovery, leader, out);
-            let learner = Learner::new(outcome.leader, patience_ms, &mut self.local, now, out);
-            self.role = Role::Learner(Box::new(learner));
-        }
-    }
-
     /// Begins to transfer the leadership.
     fn transfer(
         &mut self,
@@ -542,183 +393,5 @@ impl Peer {
             Role::Draining | Role::Looking(_) => {}
         }
         Ok(())
-    }
-
-    /// A message on the election port: for the election, or for someone who looks.
-    fn notification(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
-        self.local.ballot.heard.insert(from, now.mono);
-        if self.adopt(n, now, out) {
-            return;
-        }
-        let state = self.state();
-        let is_looking = n.state == ServerState::Looking;
-        let unled = matches!(self.role, Role::Draining | Role::Looking(_));
-        if n.state == ServerState::Leading && unled {
-            self.local
-                .resuming
-                .epoch_end
-                .hears_leader(from, n.vote.epoch);
-        }
-        let local = &self.local;
-        let answer = |vote: Vote, round, out: &mut Outputs| {
-            let notification = vote.notify(state, round, local.ensemble.text());
-            out.push(Output::Notify {
-                to: from,
-                notification,
-            });
-        };
-        let outcome = match &mut self.role {
-            Role::Draining => {
-                if is_looking && local.ensemble.is_voter(from) {
-                    self.local.ballot.early_votes.insert(from, n.clone());
-                }
-                return;
-            }
-            // Answered only when it asks: two servers that answer each other's answers never end.
-            _ if !local.ensemble.is_voter(from) && !is_looking => return,
-            Role::Looking(looking) => {
-                if !local.ensemble.is_voter(from) {
-                    answer(looking.proposal(), looking.round(), out);
-                    return;
-                }
-                if is_looking && (n.round < looking.round() || looking.knows_better(from, n)) {
-                    answer(looking.proposal(), looking.round(), out);
-                }
-                looking.notification(from, n, &local.ensemble, now.mono, out)
-            }
-            Role::Leading(_) | Role::Learner(_) => {
-                if is_looking {
-                    answer(local.ballot.vote, local.ballot.round, out);
-                }
-                return;
-            }
-        };
-        if let Role::Looking(looking) = &self.role {
-            self.local.ballot.round = looking.round();
-        }
-        self.elected(outcome, now, out);
-    }
-
-    /// A looking server takes over a newer config that is in force elsewhere. True when it changes
-    /// who is asked: the election begins anew, without this message.
-    fn adopt(&mut self, n: &Notification, now: Now, out: &mut Outputs) -> bool {
-        let Role::Looking(_) = &self.role else {
-            return false;
-        };
-        let config = n.config.as_deref().and_then(|c| Membership::parse(c).ok());
-        let Some(config) = config else { return false };
-        let before = self.local.ensemble.committed().clone();
-        self.local.activate_config(config, None, now, out);
-        if before.same_members(self.local.ensemble.committed()) {
-            return false;
-        }
-        self.role = Role::Draining;
-        self.look_when_drained(now, out);
-        true
-    }
-
-    /// What the member tells about itself.
-    #[must_use]
-    pub fn status(&self) -> Status {
-        let local = &self.local;
-        let (phase, leader) = match &self.role {
-            Role::Draining | Role::Looking(_) => (Phase::Election, None),
-            Role::Leading(leading) => (leading.phase(), Some(local.cfg.sid)),
-            Role::Learner(learner) => (learner.phase(), Some(learner.leader)),
-        };
-        let leading = self.role.leading();
-        let applied = local.db.last_applied();
-        Status {
-            sid: local.cfg.sid,
-            standalone: local.cfg.membership.is_none(),
-            state: self.state(),
-            phase,
-            serving: local.serving,
-            read_only: local.clients.is_read_only(),
-            has_vote: local.worth.history_state == HistoryState::Whole
-                && local.ensemble.is_voter(local.cfg.sid),
-            history: local.worth.history_state,
-            joining: local.cfg.membership.is_some() && !local.ensemble.is_member(local.cfg.sid),
-            leader,
-            epoch: local.epochs.current,
-            zxid_logged: local.last_logged,
-            // What is committed is applied at once, by leaders and learners alike.
-            zxid_committed: applied,
-            zxid_applied: applied,
-            digest: local.db.digest(),
-            nodes: local.db.node_count(),
-            approximate_data_bytes: local.db.approximate_data_bytes(),
-            ephemerals: local.db.ephemeral_count(),
-            sessions: local.db.session_count(),
-            local_sessions: local.local_sessions.len(),
-            connections: local.clients.open_count(),
-            watches: local.clients.watch_count(),
-            outstanding: local.clients.outstanding(),
-            proposals_outstanding: leading.map_or(0, |l| l.proposals_outstanding()),
-            pending_syncs: leading.map_or(0, |l| l.pending_syncs()),
-            txns_since_snapshot: local.snapshots.txns(),
-            txns_in_memory: local.history.len(),
-            learners: match &self.role {
-                Role::Leading(leading) => leading.learners(local),
-                Role::Learner(learner) => learner.observers(),
-                Role::Draining | Role::Looking(_) => Vec::new(),
-            },
-            digest_mismatches: local.worth.mismatches,
-            configs: local.configs(),
-            leader_config: match &self.role {
-                Role::Learner(learner) => learner.leader_config.clone(),
-                Role::Draining | Role::Looking(_) | Role::Leading(_) => None,
-            },
-            election: match &self.role {
-                Role::Looking(looking) => {
-                    Some(looking.status(&local.ensemble, &local.ballot.heard, local.started))
-                }
-                Role::Draining | Role::Leading(_) | Role::Learner(_) => None,
-            },
-        }
-    }
-
-    /// The last disk operation that was given out.
-    #[must_use]
-    pub fn disk_issued(&self) -> DiskSeq {
-        self.local.disk.issued()
-    }
-
-    /// The last disk operation that is durable.
-    #[must_use]
-    pub fn disk_durable(&self) -> DiskSeq {
-        self.local.disk.durable()
-    }
-
-    pub(crate) fn local_session_deadlines(
-        &self,
-    ) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
-        self.local.local_sessions.deadlines()
-    }
-
-    pub(crate) fn session_deadlines(&self) -> Option<Vec<(Mono, Vec<SessionId>)>> {
-        self.role.leading().and_then(Leading::session_deadlines)
-    }
-
-    pub(crate) fn data_watches(&self) -> impl Iterator<Item = (SessionId, &str)> {
-        self.local.clients.data_watches()
-    }
-
-    pub(crate) fn data_watch_counts(&self) -> [u64; 3] {
-        self.local.clients.data_watch_counts()
-    }
-
-    pub(crate) fn config(&self) -> &PeerConfig {
-        &self.local.cfg
-    }
-
-    pub(crate) fn recent_digests(&self) -> impl Iterator<Item = (Zxid, u64)> {
-        self.local.worth.digests.iter().copied()
-    }
-
-    /// The state, for tests and tools that compare members.
-    #[must_use]
-    pub fn database(&self) -> &crate::db::Database {
-        &self.local.db
     }
 }

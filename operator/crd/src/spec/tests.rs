@@ -1,14 +1,13 @@
 //! The CEL rules, run as the API server would run them.
 
+mod connections;
+
 use k8s_openapi::api::core::v1::Toleration;
 use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
-use crate::fixtures::{ensemble, issuer, listener, tls};
-use crate::{
-    ClientTlsMode, GIVEN_PREFIXES, IssuerRef, Listener, ListenerTls, ListenerType, OWNED_KEYS,
-    OWNED_PREFIXES, PeerTlsMode,
-};
+use crate::fixtures::ensemble;
+use crate::{GIVEN_PREFIXES, OWNED_KEYS, OWNED_PREFIXES};
 
 #[track_caller]
 fn check_create(change: impl FnOnce(&mut ZkEnsemble), expected: Option<&str>) {
@@ -309,172 +308,6 @@ fn peers_that_no_policy_can_have_are_refused() {
     ] {
         check_create(with(json(bad)), Some(expected));
     }
-}
-
-#[test]
-fn tls_that_cannot_be_is_refused() {
-    let create = |client, peer, secret: Option<&str>, expected| {
-        check_create(|o| o.spec.tls = Some(tls(client, peer, secret)), expected);
-    };
-    use {ClientTlsMode as Client, PeerTlsMode as Peer};
-    create(Client::Disabled, Peer::Disabled, None, None);
-    create(Client::Allow, Peer::Require, None, None);
-    create(
-        Client::Require,
-        Peer::Disabled,
-        Some("from.cert-manager"),
-        None,
-    );
-    create(Client::Disabled, Peer::Require, Some("given"), None);
-    let without_effect = Some("have no effect while client.mode and peer.mode are Disabled");
-    create(
-        Client::Disabled,
-        Peer::Disabled,
-        Some("given"),
-        without_effect,
-    );
-    for own in ["demo-tls", "demo-ca"] {
-        create(
-            Client::Allow,
-            Peer::Disabled,
-            Some(own),
-            Some("another name"),
-        );
-    }
-    for bad in ["Given", "-given", "a/b"] {
-        let expected = Some("only a-z, 0-9, '-' and '.'");
-        create(Client::Allow, Peer::Disabled, Some(bad), expected);
-    }
-}
-
-#[test]
-fn tls_between_servers_stays_as_it_began() {
-    use {ClientTlsMode as Client, PeerTlsMode as Peer};
-    let update = |old: Option<Tls>, new: Option<Tls>, expected| {
-        let object = |tls| {
-            let mut object = ensemble(3);
-            object.spec.tls = tls;
-            object
-        };
-        let found = validate_cel_update(&object(new), &object(old));
-        check(found.map_err(|errors| errors.to_string()), expected);
-    };
-    let with = |client, peer, secret: Option<&str>| Some(tls(client, peer, secret));
-    let allow = || with(Client::Allow, Peer::Disabled, None);
-    update(None, allow(), None);
-    update(
-        allow(),
-        with(Client::Require, Peer::Disabled, Some("given")),
-        None,
-    );
-    update(allow(), None, None);
-    let peers = || with(Client::Disabled, Peer::Require, None);
-    update(peers(), with(Client::Require, Peer::Require, None), None);
-    let fixed = Some("tls.peer.mode cannot be changed");
-    update(None, peers(), fixed);
-    update(peers(), None, fixed);
-    update(peers(), allow(), fixed);
-    let given = |secret| with(Client::Disabled, Peer::Require, Some(secret));
-    let kept =
-        Some("tls.secretName and tls.issuerRef cannot be changed while peer.mode is Require");
-    update(given("a"), given("a"), None);
-    update(given("a"), given("b"), kept);
-    update(peers(), given("a"), kept);
-    update(given("a"), peers(), kept);
-    let signed = |name: &str| {
-        peers().map(|tls| Tls {
-            issuer_ref: Some(named_issuer(name)),
-            ..tls
-        })
-    };
-    update(signed("a"), signed("a"), None);
-    update(signed("a"), signed("b"), kept);
-    update(signed("a"), peers(), kept);
-    update(given("a"), signed("a"), kept);
-}
-
-fn named_issuer(name: &str) -> IssuerRef {
-    IssuerRef {
-        name: name.to_owned(),
-        ..issuer()
-    }
-}
-
-#[test]
-fn issuers_that_nothing_comes_of_are_refused() {
-    let with = |client, secret, issuer: Option<IssuerRef>| {
-        let tls = tls(client, PeerTlsMode::Disabled, secret);
-        move |object: &mut ZkEnsemble| {
-            object.spec.tls = Some(Tls {
-                issuer_ref: issuer,
-                ..tls
-            })
-        }
-    };
-    let (on, off) = (ClientTlsMode::Allow, ClientTlsMode::Disabled);
-    check_create(with(on, None, Some(issuer())), None);
-    check_create(with(off, None, Some(issuer())), Some("have no effect"));
-    check_create(
-        with(on, Some("a"), Some(issuer())),
-        Some("remove one of them"),
-    );
-    for name in ["-a", "A", "a/b"] {
-        check_create(
-            with(on, None, Some(named_issuer(name))),
-            Some("name of an issuer"),
-        );
-    }
-    check_create(
-        with(on, Some("demo-tls-issued"), None),
-        Some("the operator uses itself"),
-    );
-}
-
-#[test]
-fn listeners_that_nothing_comes_of_are_refused() {
-    let with = |change: fn(&mut Listener), client: Option<ClientTlsMode>| {
-        move |object: &mut ZkEnsemble| {
-            let mut one = listener();
-            change(&mut one);
-            object.spec.listeners = vec![one];
-            object.spec.tls = client.map(|mode| tls(mode, PeerTlsMode::Disabled, None));
-        }
-    };
-    check_create(with(|_| {}, None), None);
-    for name in ["1st", "Edge", "a-"] {
-        let change = move |object: &mut ZkEnsemble| {
-            object.spec.listeners = vec![Listener {
-                name: name.to_owned(),
-                ..listener()
-            }];
-        };
-        check_create(change, Some("like 'edge'"));
-    }
-    let closed: fn(&mut Listener) = |one| one.tls = ListenerTls::Require;
-    check_create(with(closed, Some(ClientTlsMode::Require)), None);
-    check_create(
-        with(closed, Some(ClientTlsMode::Disabled)),
-        Some("have no port"),
-    );
-    check_create(with(closed, None), Some("have no port"));
-    let ranges: fn(&mut Listener) = |one| one.source_ranges.push("10.0.0.0/8".to_owned());
-    check_create(
-        with(ranges, None),
-        Some("only works with type LoadBalancer"),
-    );
-    let balanced: fn(&mut Listener) = |one| {
-        one.kind = ListenerType::LoadBalancer;
-        one.source_ranges.push("10.0.0.0/8".to_owned());
-        one.host_names = vec!["zk.example.com".to_owned(), "*.zk.example.com".to_owned()];
-    };
-    check_create(with(balanced, None), None);
-    let unreadable: fn(&mut Listener) = |one| {
-        one.kind = ListenerType::LoadBalancer;
-        one.source_ranges.push("ten".to_owned());
-    };
-    check_create(with(unreadable, None), Some("must be IP ranges"));
-    let no_host: fn(&mut Listener) = |one| one.host_names.push("zk_1.example.com".to_owned());
-    check_create(with(no_host, None), Some("hostNames must be DNS names"));
 }
 
 #[test]

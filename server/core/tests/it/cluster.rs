@@ -1,23 +1,23 @@
 //! Members on a network without delay and disks without failure, in virtual time. What can go wrong
 //! is the simulator's business; here it is about what is said when all goes well, and on a crash.
 
+mod clients;
+mod disk;
 mod moments;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use zk_core::db::Entry;
 use zk_core::{
-    AuthSettings, Bugs, ClientFrame, Configs, ConnId, Credentials, Database, DiskOp, DiskSeq,
-    ElectionCause, HistoryLimits, HistoryState, Input, LinkId, Mono, NONCE_LEN, NodeKinds, Now,
-    Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings, RecoveryBuilder, SessionKinds,
+    AuthSettings, Bugs, ConnId, Credentials, ElectionCause, HistoryLimits, Input, LinkId, Mono,
+    NodeKinds, Now, Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings,
+    RecoveryBuilder, SessionKinds,
 };
-use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
-use zk_wire::jute::Reader;
 use zk_wire::membership::{Membership, Role};
-use zk_wire::recovery::RecoverySink;
-use zk_wire::txn::Txn;
-use zk_wire::{Epoch, Id, SessionId, Sid, Xid, Zxid};
+use zk_wire::{Id, SessionId, Sid};
+
+pub(crate) use disk::Disk;
+use disk::{body_of, load};
 
 /// How a member is set where a test says nothing else.
 pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
@@ -48,106 +48,6 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         reconfig: ReconfigSettings::default(),
         bugs: Bugs::default(),
     }
-}
-
-/// What a member has on disk; it survives a crash.
-#[derive(Default, Clone)]
-pub(crate) struct Disk {
-    snapshot: Option<(Zxid, Bytes)>,
-    log: Vec<Bytes>,
-    accepted: Epoch,
-    current: Epoch,
-    configs: Option<Configs>,
-    initialize: bool,
-    /// Given up, and not replaced yet.
-    pub(crate) distrusted: bool,
-}
-
-impl Disk {
-    fn carry_out(&mut self, seq: DiskSeq, op: DiskOp) -> Input {
-        match op {
-            DiskOp::Append { raw, .. } => {
-                assert!(!self.distrusted, "nothing is added to what was given up");
-                self.initialize = false;
-                self.log.push(raw);
-            }
-            DiskOp::AcceptedEpoch(epoch) => self.accepted = epoch,
-            DiskOp::CurrentEpoch(epoch) => self.current = epoch,
-            DiskOp::Truncate { to } => {
-                self.log.retain(|raw| Txn::zxid_of(raw).unwrap() <= to);
-                return Input::Truncated {
-                    seq,
-                    recovery: Box::new(self.recover(true)),
-                };
-            }
-            DiskOp::ReadLog { after, link } => {
-                let entry = |raw: &Bytes| Entry {
-                    txn: Txn::decode(raw.clone()).unwrap(),
-                    raw: raw.clone(),
-                };
-                let all: Vec<Entry> = self.log.iter().map(entry).collect();
-                let known = all.iter().any(|entry| entry.zxid() == after);
-                let rest = all.into_iter().filter(|entry| entry.zxid() > after);
-                return Input::LogRead {
-                    seq,
-                    link,
-                    found: known.then(|| (after, rest.collect())),
-                };
-            }
-            DiskOp::InstallSnapshot(state) => {
-                self.initialize = false;
-                self.distrusted = false;
-                self.log.clear();
-                self.snapshot = Some((state.last_applied(), body_of(&state)));
-            }
-            DiskOp::SaveSnapshot(_) => {}
-            DiskOp::Distrust => self.distrusted = true,
-            DiskOp::Config(configs) => self.configs = Some(*configs),
-            DiskOp::Initialize => self.initialize = true,
-        }
-        Input::DiskDone { through: seq }
-    }
-
-    fn recover(&self, autocreate: bool) -> zk_core::Recovery {
-        let mut builder = RecoveryBuilder::new();
-        if self.distrusted {
-            let mut recovery = builder.finish(self.accepted, self.current);
-            recovery.history_state = HistoryState::Damaged;
-            return recovery;
-        }
-        if let Some((zxid, body)) = &self.snapshot {
-            load(&mut builder, *zxid, body);
-        }
-        let from = self.snapshot.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
-        for raw in &self.log {
-            let txn = Txn::decode(raw.clone()).unwrap();
-            if txn.header.zxid > from {
-                builder.txn(txn, raw.clone()).unwrap();
-            }
-        }
-        let mut recovery = builder.finish(self.accepted, self.current);
-        let empty = self.snapshot.is_none() && self.log.is_empty();
-        if empty && !self.initialize && !autocreate {
-            recovery.history_state = HistoryState::Lost;
-        }
-        recovery
-    }
-}
-
-/// A snapshot of a state, as files and learners get it.
-fn body_of(state: &Database) -> Bytes {
-    Bytes::from(state.snapshot().collect::<Vec<_>>().concat())
-}
-
-fn load(builder: &mut RecoveryBuilder, zxid: Zxid, body: &Bytes) {
-    use zk_wire::snapshot::{BodyParser, Progress};
-    let mut buf = bytes::BytesMut::from(body.as_ref());
-    let mut parser = BodyParser::new(body.len());
-    builder.begin(zxid);
-    while let Progress::Item(item) = parser.next(&mut buf).unwrap() {
-        builder.item(item).unwrap();
-    }
-    builder.end_snapshot(None).unwrap();
 }
 
 struct Member {
@@ -619,91 +519,6 @@ impl Cluster {
         self.peer(sid).status()
     }
 
-    /// A client connects to `sid`, with an old session if given; gives the connection's number.
-    pub(crate) fn connect(
-        &mut self,
-        sid: i64,
-        old: Option<&ConnectResponse>,
-    ) -> (ConnId, ConnectResponse) {
-        let conn = ConnId(self.next_conn);
-        self.next_conn += 1;
-        let request = ConnectRequest {
-            last_zxid_seen: Zxid::ZERO,
-            timeout_ms: 6000,
-            session: old.map(|o| o.session),
-            password: old.map_or(Bytes::new(), |o| Bytes::copy_from_slice(&o.password)),
-            read_only: Some(self.wants_read_only),
-        };
-        self.give(
-            Sid(sid),
-            Input::ClientConnect {
-                conn,
-                ip: "127.0.0.1".into(),
-                identities: self.proven.clone(),
-                nonce: [7; NONCE_LEN],
-                request,
-            },
-        );
-        self.settle();
-        let got = self.take(conn);
-        let Some(Got::Frame(frame)) = got.first().cloned() else {
-            self.turned_away = got;
-            return (conn, ConnectResponse::refusal(None));
-        };
-        (conn, ConnectResponse::decode(frame).unwrap())
-    }
-
-    pub(crate) fn send(&mut self, sid: i64, conn: ConnId, xid: i32, request: Request) {
-        let frame = request.encode_with_header(Xid(xid));
-        let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
-        self.give_frame(sid, conn, frame);
-    }
-
-    /// Gives a server what its shell made of a frame.
-    pub(crate) fn give_frame(&mut self, sid: i64, conn: ConnId, frame: ClientFrame) {
-        self.give(Sid(sid), Input::ClientFrame { conn, frame });
-        self.settle();
-    }
-
-    /// A client closes its connection.
-    pub(crate) fn leave(&mut self, sid: i64, conn: ConnId) {
-        self.give(Sid(sid), Input::ClientClosed { conn });
-        self.settle();
-    }
-
-    /// Sends requests at once, before anything becomes of the first of them.
-    pub(crate) fn send_all(
-        &mut self,
-        sid: i64,
-        conn: ConnId,
-        requests: impl IntoIterator<Item = (i32, Request)>,
-    ) {
-        for (xid, request) in requests {
-            let frame = request.encode_with_header(Xid(xid));
-            let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
-            self.give(Sid(sid), Input::ClientFrame { conn, frame });
-        }
-        self.settle();
-    }
-
-    /// Sends a request and goes on only until somebody has said `until`.
-    pub(crate) fn send_until(
-        &mut self,
-        sid: i64,
-        conn: ConnId,
-        (xid, request): (i32, Request),
-        until: &str,
-    ) {
-        let frame = request.encode_with_header(Xid(xid));
-        let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
-        let said = self.trace.len();
-        self.give(Sid(sid), Input::ClientFrame { conn, frame });
-        while !self.trace[said..].iter().any(|s| s.contains(until)) {
-            let (to, input) = self.queue.pop_front().unwrap();
-            self.give(to, input);
-        }
-    }
-
     /// Tells a server to transfer the leadership.
     pub(crate) fn transfer(&mut self, sid: i64, to: Option<i64>) {
         let input = Input::Transfer {
@@ -767,38 +582,6 @@ impl Cluster {
     pub(crate) fn ask_to_leave(&mut self, sid: i64) {
         self.give(Sid(sid), Input::Leave);
         self.settle();
-    }
-
-    pub(crate) fn take(&mut self, conn: ConnId) -> Vec<Got> {
-        self.inbox.remove(&conn).unwrap_or_default()
-    }
-
-    /// Headers of the frames that came, with their zxids.
-    pub(crate) fn full_headers(&mut self, conn: ConnId) -> Vec<(i32, u64, i32)> {
-        self.take(conn)
-            .into_iter()
-            .map(|got| match got {
-                Got::Frame(frame) => {
-                    let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
-                    (header.xid.0, header.zxid as u64, header.err)
-                }
-                Got::Closed(_) => (i32::MIN, 0, 0),
-            })
-            .collect()
-    }
-
-    /// Headers of the frames that came, (xid, err).
-    pub(crate) fn headers(&mut self, conn: ConnId) -> Vec<(i32, i32)> {
-        self.take(conn)
-            .into_iter()
-            .map(|got| match got {
-                Got::Frame(frame) => {
-                    let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
-                    (header.xid.0, header.err)
-                }
-                Got::Closed(_) => (i32::MIN, 0),
-            })
-            .collect()
     }
 }
 

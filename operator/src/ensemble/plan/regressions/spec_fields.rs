@@ -1,0 +1,302 @@
+//! Every field of the spec has an effect.
+
+use super::*;
+
+/// One change of each field.
+const CHANGES: [fn(&mut ZkEnsembleSpec); 46] = [
+    |spec| spec.image = Some("other".to_owned()),
+    |spec| spec.voters.replicas = 5,
+    |spec| spec.voters.storage.size = "2Gi".to_owned(),
+    |spec| spec.voters.storage.storage_class_name = Some("fast".to_owned()),
+    |spec| spec.voters.resources = Some(quorate_crd::Resources::default()),
+    |spec| drop(spec.config.insert("snapCount".to_owned(), "7".to_owned())),
+    |spec| spec.voters.spread = Spread::Required,
+    |spec| {
+        spec.volumes = Some(Volumes {
+            when_deleted: Retention::Delete,
+            ..Volumes::default()
+        });
+    },
+    |spec| {
+        spec.volumes = Some(Volumes {
+            when_scaled: Retention::Delete,
+            ..Volumes::default()
+        });
+    },
+    |spec| {
+        drop(
+            template(spec)
+                .labels
+                .insert("team".to_owned(), "a".to_owned()),
+        )
+    },
+    |spec| {
+        drop(
+            template(spec)
+                .annotations
+                .insert("team".to_owned(), "a".to_owned()),
+        )
+    },
+    |spec| {
+        drop(
+            template(spec)
+                .node_selector
+                .insert("disk".to_owned(), "fast".to_owned()),
+        )
+    },
+    |spec| template(spec).tolerations.push(Toleration::default()),
+    |spec| template(spec).affinity = Some(Affinity::default()),
+    |spec| template(spec).priority_class_name = Some("high".to_owned()),
+    |spec| {
+        let secret = LocalObjectReference::default();
+        template(spec).image_pull_secrets.push(secret);
+    },
+    |spec| access(spec).enabled = true,
+    |spec| access(spec).client_from.push(NetworkPolicyPeer::default()),
+    |spec| access(spec).metrics_from.push(NetworkPolicyPeer::default()),
+    |spec| observers(spec).replicas = 2,
+    |spec| zone(spec).name = "b".to_owned(),
+    |spec| zone(spec).min_replicas = 1,
+    |spec| observers(spec).resources = Some(quorate_crd::Resources::default()),
+    |spec| {
+        let priority_class_name = Some("low".to_owned());
+        observers(spec).template = Some(Template {
+            priority_class_name,
+            ..Template::default()
+        });
+    },
+    |spec| {
+        let size_limit = Some(Quantity("8Gi".to_owned()));
+        observers(spec).storage = Some(ObserverStorage {
+            ephemeral: Ephemeral { size_limit },
+        });
+    },
+    |spec| spec.backup = Some(backup()),
+    |spec| backed_up(spec).url = Some("s3://other".to_owned()),
+    |spec| {
+        let volume = volume("");
+        (backed_up(spec).url, backed_up(spec).volume) = (None, volume);
+    },
+    |spec| {
+        let volume = volume("path");
+        (backed_up(spec).url, backed_up(spec).volume) = (None, volume);
+    },
+    |spec| backed_up(spec).credentials_secret_name = None,
+    |spec| backed_up(spec).service_account_name = Some("a-quorate-backup".to_owned()),
+    |spec| backed_up(spec).encryption_key_secret_name = Some("a-quorate-backup".to_owned()),
+    |spec| backed_up(spec).keep_for = "1d".to_owned(),
+    |spec| backed_up(spec).snapshot_every = "1h".to_owned(),
+    |spec| spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Disabled, None)),
+    |spec| spec.tls = Some(tls(ClientTlsMode::Require, PeerTlsMode::Disabled, None)),
+    |spec| spec.tls = Some(tls(ClientTlsMode::Disabled, PeerTlsMode::Require, None)),
+    |spec| {
+        spec.tls = Some(tls(
+            ClientTlsMode::Allow,
+            PeerTlsMode::Disabled,
+            Some("given"),
+        ))
+    },
+    |spec| {
+        let own = tls(ClientTlsMode::Allow, PeerTlsMode::Disabled, None);
+        spec.tls = Some(Tls {
+            issuer_ref: Some(issuer()),
+            ..own
+        });
+    },
+    |spec| spec.listeners = vec![listener()],
+    |spec| listened(spec, |one| one.name = "other".to_owned()),
+    |spec| listened(spec, |one| one.kind = ListenerType::NodePort),
+    |spec| listened(spec, |one| one.servers = ListenerServers::All),
+    |spec| listened(spec, |one| one.source_ranges.push("10.0.0.0/8".to_owned())),
+    |spec| {
+        listened(spec, |one| {
+            drop(one.annotations.insert("a".to_owned(), String::new()))
+        })
+    },
+    |spec| {
+        spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Disabled, None));
+        listened(spec, |one| one.tls = ListenerTls::Require);
+    },
+];
+
+/// One listener, changed.
+fn listened(spec: &mut ZkEnsembleSpec, change: impl FnOnce(&mut Listener)) {
+    let mut one = listener();
+    change(&mut one);
+    spec.listeners = vec![one];
+}
+
+/// The backup, to be changed.
+fn backed_up(spec: &mut ZkEnsembleSpec) -> &mut Backup {
+    spec.backup.get_or_insert_with(backup)
+}
+
+/// A volume with backups.
+fn volume(path: &str) -> Option<BackupVolume> {
+    let (claim_name, path) = ("backups".to_owned(), path.to_owned());
+    Some(BackupVolume { claim_name, path })
+}
+
+/// The policy, to be changed.
+fn access(spec: &mut ZkEnsembleSpec) -> &mut NetworkAccess {
+    spec.network_policy.get_or_insert(NetworkAccess {
+        enabled: true,
+        client_from: Vec::new(),
+        metrics_from: Vec::new(),
+    })
+}
+
+/// The observers, to be changed: one, in the first of two zones.
+fn observers(spec: &mut ZkEnsembleSpec) -> &mut Observers {
+    let zone = |name: &str| ObserverZone {
+        name: name.to_owned(),
+        min_replicas: 0,
+    };
+    spec.observers.get_or_insert_with(|| Observers {
+        replicas: 1,
+        zones: ["a", "z"].map(zone).into(),
+        resources: None,
+        template: None,
+        storage: None,
+    })
+}
+
+/// The zone without one.
+fn zone(spec: &mut ZkEnsembleSpec) -> &mut ObserverZone {
+    observers(spec).zones.last_mut().unwrap()
+}
+
+/// As the test below, for the parts of the spec about how clients and servers connect.
+fn name_fields_of_connections() {
+    let Tls {
+        client: ClientTls { mode: _ },
+        peer: PeerTls { mode: _ },
+        secret_name: _,
+        issuer_ref: _,
+    } = Tls::default();
+    let Backup {
+        url: _,
+        volume:
+            Some(BackupVolume {
+                claim_name: _,
+                path: _,
+            })
+            | None,
+        credentials_secret_name: _,
+        service_account_name: _,
+        encryption_key_secret_name: _,
+        keep_for: _,
+        snapshot_every: _,
+    } = backup();
+    // The names of hosts are in the certificate: see its tests.
+    let Listener {
+        name: _,
+        kind: _,
+        servers: _,
+        tls: _,
+        annotations: _,
+        source_ranges: _,
+        host_names: _,
+    } = listener();
+}
+
+/// pravega/zookeeper-operator 517, 540: fields that nothing came of. Each field of the spec is named
+/// here, so that a new one does not compile without a word about what it does.
+#[test]
+fn every_field_of_the_spec_has_an_effect() {
+    let mut object = ensemble(3);
+    observers(&mut object.spec);
+    name_fields_of_connections();
+    let ZkEnsembleSpec {
+        image: _,
+        suspend: _,
+        voters:
+            Voters {
+                replicas: _,
+                storage:
+                    Storage {
+                        size: _,
+                        storage_class_name: _,
+                    },
+                resources: _,
+                spread: _,
+                replace_unavailable_after: _,
+                template: _,
+            },
+        observers: Some(of_observers),
+        tls: _,
+        listeners: _,
+        volumes: _,
+        backup: _,
+        // It changes how an ensemble begins: see the tests in build/backup.rs.
+        bootstrap: _,
+        // See the tests in plan/migration.rs.
+        migration: _,
+        updates: _,
+        network_policy: None,
+        config: _,
+    } = object.spec.clone()
+    else {
+        panic!("there are observers and no policy");
+    };
+    let NetworkAccess {
+        enabled: _,
+        client_from: _,
+        metrics_from: _,
+    } = access(&mut object.spec.clone());
+    let Observers {
+        replicas: _,
+        zones: _,
+        resources: _,
+        template: _,
+        storage:
+            Some(ObserverStorage {
+                ephemeral: Ephemeral { size_limit: _ },
+            })
+            | None,
+    } = of_observers;
+    let objects = |spec: &ZkEnsembleSpec| {
+        let mut changed = object.clone();
+        changed.spec = spec.clone();
+        let ensemble = validate(&changed, &defaults()).unwrap().unwrap();
+        let (founders, claims) = (ensemble.founders(), Claims::wanted(&ensemble));
+        let built = build::build(
+            &ensemble,
+            &founders,
+            ensemble.replicas,
+            &claims,
+            &build::ConfigHashes::default(),
+            &Zones::default(),
+        );
+        format!("{built:?}")
+    };
+    let before = objects(&object.spec);
+    for (at, change) in CHANGES.iter().enumerate() {
+        let mut spec = object.spec.clone();
+        change(&mut spec);
+        assert_ne!(objects(&spec), before, "change {at}");
+    }
+}
+
+#[test]
+fn fields_that_change_no_object_have_an_effect_too() {
+    let mut suspended = valid(3);
+    suspended.suspend = true;
+    let outdated = healthy(&suspended, 2).outdated(&[1]);
+    assert_eq!(plan(&suspended, &outdated, now()).step, None);
+    let mut paused = ensemble(3);
+    let updates = Updates {
+        paused: true,
+        windows: Vec::new(),
+    };
+    paused.spec.updates = Some(updates);
+    let paused = validate(&paused, &defaults()).unwrap().unwrap();
+    let outdated = healthy(&paused, 2).outdated(&[1]);
+    assert_eq!(plan(&paused, &outdated, now()).step, None);
+    // This one makes another pod when a voter is away.
+    let mut replacing = valid(3);
+    let away = healthy(&replacing, 2).starting(1, 100);
+    assert_eq!(plan(&replacing, &away, now()).voter_replicas, 3);
+    replacing.replace_after_s = Some(60);
+    assert_eq!(plan(&replacing, &away, now()).voter_replicas, 4);
+}

@@ -1,0 +1,120 @@
+//! What a member reports about itself.
+
+use zk_wire::{SessionId, Zxid};
+
+use crate::config::PeerConfig;
+use crate::db::HistoryState;
+use crate::io::DiskSeq;
+use crate::status::{Phase, Status};
+use crate::time::Mono;
+use crate::zab::leader::Leading;
+
+use super::Peer;
+use super::role::Role;
+
+impl Peer {
+    /// What the member tells about itself.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let local = &self.local;
+        let (phase, leader) = match &self.role {
+            Role::Draining | Role::Looking(_) => (Phase::Election, None),
+            Role::Leading(leading) => (leading.phase(), Some(local.cfg.sid)),
+            Role::Learner(learner) => (learner.phase(), Some(learner.leader)),
+        };
+        let leading = self.role.leading();
+        let applied = local.db.last_applied();
+        Status {
+            sid: local.cfg.sid,
+            standalone: local.cfg.membership.is_none(),
+            state: self.state(),
+            phase,
+            serving: local.serving,
+            read_only: local.clients.is_read_only(),
+            has_vote: local.worth.history_state == HistoryState::Whole
+                && local.ensemble.is_voter(local.cfg.sid),
+            history: local.worth.history_state,
+            joining: local.cfg.membership.is_some() && !local.ensemble.is_member(local.cfg.sid),
+            leader,
+            epoch: local.epochs.current,
+            zxid_logged: local.last_logged,
+            // What is committed is applied at once, by leaders and learners alike.
+            zxid_committed: applied,
+            zxid_applied: applied,
+            digest: local.db.digest(),
+            nodes: local.db.node_count(),
+            approximate_data_bytes: local.db.approximate_data_bytes(),
+            ephemerals: local.db.ephemeral_count(),
+            sessions: local.db.session_count(),
+            local_sessions: local.local_sessions.len(),
+            connections: local.clients.open_count(),
+            watches: local.clients.watch_count(),
+            outstanding: local.clients.outstanding(),
+            proposals_outstanding: leading.map_or(0, |l| l.proposals_outstanding()),
+            pending_syncs: leading.map_or(0, |l| l.pending_syncs()),
+            txns_since_snapshot: local.snapshots.txns(),
+            txns_in_memory: local.history.len(),
+            learners: match &self.role {
+                Role::Leading(leading) => leading.learners(local),
+                Role::Learner(learner) => learner.observers(),
+                Role::Draining | Role::Looking(_) => Vec::new(),
+            },
+            digest_mismatches: local.worth.mismatches,
+            configs: local.configs(),
+            leader_config: match &self.role {
+                Role::Learner(learner) => learner.leader_config.clone(),
+                Role::Draining | Role::Looking(_) | Role::Leading(_) => None,
+            },
+            election: match &self.role {
+                Role::Looking(looking) => {
+                    Some(looking.status(&local.ensemble, &local.ballot.heard, local.started))
+                }
+                Role::Draining | Role::Leading(_) | Role::Learner(_) => None,
+            },
+        }
+    }
+
+    /// The last disk operation that was given out.
+    #[must_use]
+    pub fn disk_issued(&self) -> DiskSeq {
+        self.local.disk.issued()
+    }
+
+    /// The last disk operation that is durable.
+    #[must_use]
+    pub fn disk_durable(&self) -> DiskSeq {
+        self.local.disk.durable()
+    }
+
+    pub(crate) fn local_session_deadlines(
+        &self,
+    ) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
+        self.local.local_sessions.deadlines()
+    }
+
+    pub(crate) fn session_deadlines(&self) -> Option<Vec<(Mono, Vec<SessionId>)>> {
+        self.role.leading().and_then(Leading::session_deadlines)
+    }
+
+    pub(crate) fn data_watches(&self) -> impl Iterator<Item = (SessionId, &str)> {
+        self.local.clients.data_watches()
+    }
+
+    pub(crate) fn data_watch_counts(&self) -> [u64; 3] {
+        self.local.clients.data_watch_counts()
+    }
+
+    pub(crate) fn config(&self) -> &PeerConfig {
+        &self.local.cfg
+    }
+
+    pub(crate) fn recent_digests(&self) -> impl Iterator<Item = (Zxid, u64)> {
+        self.local.worth.digests.iter().copied()
+    }
+
+    /// The state, for tests and tools that compare members.
+    #[must_use]
+    pub fn database(&self) -> &crate::db::Database {
+        &self.local.db
+    }
+}

@@ -1,0 +1,127 @@
+//! Clients of the members: what they send, and what they got.
+
+use super::{Cluster, Got};
+use bytes::Bytes;
+use zk_core::{ClientFrame, ConnId, Input, NONCE_LEN};
+use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
+use zk_wire::jute::Reader;
+use zk_wire::{Sid, Xid, Zxid};
+
+impl Cluster {
+    /// A client connects to `sid`, with an old session if given; gives the connection's number.
+    pub(crate) fn connect(
+        &mut self,
+        sid: i64,
+        old: Option<&ConnectResponse>,
+    ) -> (ConnId, ConnectResponse) {
+        let conn = ConnId(self.next_conn);
+        self.next_conn += 1;
+        let request = ConnectRequest {
+            last_zxid_seen: Zxid::ZERO,
+            timeout_ms: 6000,
+            session: old.map(|o| o.session),
+            password: old.map_or(Bytes::new(), |o| Bytes::copy_from_slice(&o.password)),
+            read_only: Some(self.wants_read_only),
+        };
+        self.give(
+            Sid(sid),
+            Input::ClientConnect {
+                conn,
+                ip: "127.0.0.1".into(),
+                identities: self.proven.clone(),
+                nonce: [7; NONCE_LEN],
+                request,
+            },
+        );
+        self.settle();
+        let got = self.take(conn);
+        let Some(Got::Frame(frame)) = got.first().cloned() else {
+            self.turned_away = got;
+            return (conn, ConnectResponse::refusal(None));
+        };
+        (conn, ConnectResponse::decode(frame).unwrap())
+    }
+
+    pub(crate) fn send(&mut self, sid: i64, conn: ConnId, xid: i32, request: Request) {
+        let frame = request.encode_with_header(Xid(xid));
+        let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
+        self.give_frame(sid, conn, frame);
+    }
+
+    /// Gives a server what its shell made of a frame.
+    pub(crate) fn give_frame(&mut self, sid: i64, conn: ConnId, frame: ClientFrame) {
+        self.give(Sid(sid), Input::ClientFrame { conn, frame });
+        self.settle();
+    }
+
+    /// A client closes its connection.
+    pub(crate) fn leave(&mut self, sid: i64, conn: ConnId) {
+        self.give(Sid(sid), Input::ClientClosed { conn });
+        self.settle();
+    }
+
+    /// Sends requests at once, before anything becomes of the first of them.
+    pub(crate) fn send_all(
+        &mut self,
+        sid: i64,
+        conn: ConnId,
+        requests: impl IntoIterator<Item = (i32, Request)>,
+    ) {
+        for (xid, request) in requests {
+            let frame = request.encode_with_header(Xid(xid));
+            let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
+            self.give(Sid(sid), Input::ClientFrame { conn, frame });
+        }
+        self.settle();
+    }
+
+    /// Sends a request and goes on only until somebody has said `until`.
+    pub(crate) fn send_until(
+        &mut self,
+        sid: i64,
+        conn: ConnId,
+        (xid, request): (i32, Request),
+        until: &str,
+    ) {
+        let frame = request.encode_with_header(Xid(xid));
+        let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
+        let said = self.trace.len();
+        self.give(Sid(sid), Input::ClientFrame { conn, frame });
+        while !self.trace[said..].iter().any(|s| s.contains(until)) {
+            let (to, input) = self.queue.pop_front().unwrap();
+            self.give(to, input);
+        }
+    }
+
+    pub(crate) fn take(&mut self, conn: ConnId) -> Vec<Got> {
+        self.inbox.remove(&conn).unwrap_or_default()
+    }
+
+    /// Headers of the frames that came, with their zxids.
+    pub(crate) fn full_headers(&mut self, conn: ConnId) -> Vec<(i32, u64, i32)> {
+        self.take(conn)
+            .into_iter()
+            .map(|got| match got {
+                Got::Frame(frame) => {
+                    let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
+                    (header.xid.0, header.zxid as u64, header.err)
+                }
+                Got::Closed(_) => (i32::MIN, 0, 0),
+            })
+            .collect()
+    }
+
+    /// Headers of the frames that came, (xid, err).
+    pub(crate) fn headers(&mut self, conn: ConnId) -> Vec<(i32, i32)> {
+        self.take(conn)
+            .into_iter()
+            .map(|got| match got {
+                Got::Frame(frame) => {
+                    let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
+                    (header.xid.0, header.err)
+                }
+                Got::Closed(_) => (i32::MIN, 0),
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,108 @@
+//! The disk of a member, which never fails.
+
+use bytes::Bytes;
+use zk_core::db::Entry;
+use zk_core::{Configs, Database, DiskOp, DiskSeq, HistoryState, Input, RecoveryBuilder};
+use zk_wire::recovery::RecoverySink;
+use zk_wire::txn::Txn;
+use zk_wire::{Epoch, Zxid};
+
+/// What a member has on disk; it survives a crash.
+#[derive(Default, Clone)]
+pub(crate) struct Disk {
+    pub(super) snapshot: Option<(Zxid, Bytes)>,
+    pub(super) log: Vec<Bytes>,
+    pub(super) accepted: Epoch,
+    pub(super) current: Epoch,
+    pub(super) configs: Option<Configs>,
+    pub(super) initialize: bool,
+    /// Given up, and not replaced yet.
+    pub(crate) distrusted: bool,
+}
+
+impl Disk {
+    pub(super) fn carry_out(&mut self, seq: DiskSeq, op: DiskOp) -> Input {
+        match op {
+            DiskOp::Append { raw, .. } => {
+                assert!(!self.distrusted, "nothing is added to what was given up");
+                self.initialize = false;
+                self.log.push(raw);
+            }
+            DiskOp::AcceptedEpoch(epoch) => self.accepted = epoch,
+            DiskOp::CurrentEpoch(epoch) => self.current = epoch,
+            DiskOp::Truncate { to } => {
+                self.log.retain(|raw| Txn::zxid_of(raw).unwrap() <= to);
+                return Input::Truncated {
+                    seq,
+                    recovery: Box::new(self.recover(true)),
+                };
+            }
+            DiskOp::ReadLog { after, link } => {
+                let entry = |raw: &Bytes| Entry {
+                    txn: Txn::decode(raw.clone()).unwrap(),
+                    raw: raw.clone(),
+                };
+                let all: Vec<Entry> = self.log.iter().map(entry).collect();
+                let known = all.iter().any(|entry| entry.zxid() == after);
+                let rest = all.into_iter().filter(|entry| entry.zxid() > after);
+                return Input::LogRead {
+                    seq,
+                    link,
+                    found: known.then(|| (after, rest.collect())),
+                };
+            }
+            DiskOp::InstallSnapshot(state) => {
+                self.initialize = false;
+                self.distrusted = false;
+                self.log.clear();
+                self.snapshot = Some((state.last_applied(), body_of(&state)));
+            }
+            DiskOp::SaveSnapshot(_) => {}
+            DiskOp::Distrust => self.distrusted = true,
+            DiskOp::Config(configs) => self.configs = Some(*configs),
+            DiskOp::Initialize => self.initialize = true,
+        }
+        Input::DiskDone { through: seq }
+    }
+
+    pub(super) fn recover(&self, autocreate: bool) -> zk_core::Recovery {
+        let mut builder = RecoveryBuilder::new();
+        if self.distrusted {
+            let mut recovery = builder.finish(self.accepted, self.current);
+            recovery.history_state = HistoryState::Damaged;
+            return recovery;
+        }
+        if let Some((zxid, body)) = &self.snapshot {
+            load(&mut builder, *zxid, body);
+        }
+        let from = self.snapshot.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
+        for raw in &self.log {
+            let txn = Txn::decode(raw.clone()).unwrap();
+            if txn.header.zxid > from {
+                builder.txn(txn, raw.clone()).unwrap();
+            }
+        }
+        let mut recovery = builder.finish(self.accepted, self.current);
+        let empty = self.snapshot.is_none() && self.log.is_empty();
+        if empty && !self.initialize && !autocreate {
+            recovery.history_state = HistoryState::Lost;
+        }
+        recovery
+    }
+}
+
+/// A snapshot of a state, as files and learners get it.
+pub(super) fn body_of(state: &Database) -> Bytes {
+    Bytes::from(state.snapshot().collect::<Vec<_>>().concat())
+}
+
+pub(super) fn load(builder: &mut RecoveryBuilder, zxid: Zxid, body: &Bytes) {
+    use zk_wire::snapshot::{BodyParser, Progress};
+    let mut buf = bytes::BytesMut::from(body.as_ref());
+    let mut parser = BodyParser::new(body.len());
+    builder.begin(zxid);
+    while let Progress::Item(item) = parser.next(&mut buf).unwrap() {
+        builder.item(item).unwrap();
+    }
+    builder.end_snapshot(None).unwrap();
+}
