@@ -2,7 +2,7 @@
 //!
 //! Clients on all servers read (after a sync), create, set and delete a few nodes, most writes only if
 //! the node has the version that they saw last. Servers are killed, paused and parted meanwhile
-//! (`nemesis`); every server lives in a network namespace of its own. What the clients were told is
+//! (`nemesis`); every server lives in a network namespace of its own. What the clients saw is
 //! then given to porcupine, with a model of a node (`e2e/histories/main.go`): every write, and every
 //! read after a sync, must have happened at one moment between its sending and its answer. Left out are
 //! reads answered by a leader that was deposed and did not know it yet (`record`).

@@ -88,7 +88,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         Ok(cages) => (cages, Vec::new()),
         Err(error) => {
             progress.say(format!(
-                "no control groups ({error:#}): the servers are told the limits that follow from {} MiB, and \
+                "no control groups ({error:#}): the servers are given the limits that follow from {} MiB, and \
                  their memory is measured; long requests, whose room has no setting, are left out",
                 plan.memory
             ));

@@ -2,7 +2,7 @@
 //! against three servers of Apache's and three of ours: whatever passes there must pass here.
 //!
 //! The suites run as they are released; how each is brought to start other servers than its own is
-//! told in its module. Programs and settings of ours that this takes are in `e2e/suites`.
+//! described in its module. Programs and settings of ours that this takes are in `e2e/suites`.
 
 pub mod checks;
 pub mod clickhouse;

@@ -89,7 +89,7 @@ pub struct Change {
     pub leaving: Vec<u8>,
 }
 
-/// What an empty server is told when its ensemble begins.
+/// What an empty server is given when its ensemble begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beginning<'a> {
     /// Id of the ensemble.

@@ -96,7 +96,7 @@ async fn list(api: &Api<Event>, asked: Asked<'_>) -> Result<Vec<Event>, Failure>
     }
 }
 
-/// Shows the events there are, and those that come, until the process is told to stop.
+/// Shows the events there are, and those that come, until the process is asked to stop.
 async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), Failure> {
     let mut shown: HashMap<String, Timestamp> = HashMap::new();
     let mut first: Vec<Event> = Vec::new();

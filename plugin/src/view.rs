@@ -16,7 +16,7 @@ pub struct View {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// Whether the operator is told to keep its hands off.
+    /// Whether the operator is suspended.
     pub suspended: bool,
     /// Whether the operator has looked at the spec as it is now.
     pub up_to_date: bool,

@@ -62,7 +62,7 @@ pub struct Connection {
     next_xid: i32,
     /// When it was last written to, ns on the generator's clock.
     pub written_at: u64,
-    /// Whether its socket was full, and somebody is told when it is not any more.
+    /// Whether its socket was full, and somebody is notified when it is not any more.
     pub waits_for_room: bool,
 }
 

@@ -47,7 +47,7 @@ figures! {
     Max = "max_ms", "max ms", 1;
     /// The longest time without any reply, ms.
     Pause = "longest_pause_ms", "longest pause ms", 1;
-    /// Time until the last of many clients was told of a change, ms.
+    /// Time until the last of many clients was notified of a change, ms.
     LastReported = "last_told_ms", "all told ms", 2;
     /// Processor time of the servers per request, us.
     ServerTime = "server_us_per_request", "server us/request", 1;

@@ -14,7 +14,7 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// Most sockets that are told of at once: whoever is told of last waits for the others.
+/// Most sockets that are reported at once: whichever is reported last waits for the others.
 const EVENTS_MAX: usize = 32;
 
 /// The key of the timer.

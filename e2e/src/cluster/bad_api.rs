@@ -126,7 +126,7 @@ impl BadApi {
     /// Connections that are open stay as they are.
     ///
     /// # Errors
-    /// When it cannot listen, or a node cannot be told.
+    /// When it cannot listen, or a node cannot be reached.
     pub fn start(layout: &Layout, seed: u64) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)

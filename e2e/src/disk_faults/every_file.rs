@@ -18,7 +18,7 @@ use crate::progress::Progress;
 /// How long a server may take to come back or to stop.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// What a message that names a remedy says; no failed call is told in these words.
+/// What a message that names a remedy says; no failed call is reported in these words.
 const REMEDIES: [&str; 12] = [
     "copy ",
     "free some disk space",

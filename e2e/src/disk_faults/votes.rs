@@ -72,7 +72,7 @@ fn one(ensemble: &mut Ensemble, load: &Load, role: Role, tenths: Option<usize>) 
     load.wait_progress(MISSED, START_LIMIT)?;
     let data = ensemble.server(VICTIM)?.data_directory();
     let directory = data.parent().context("no directory")?;
-    // In the last record of a log damage cannot be told from a write that a crash tore.
+    // In the last record of a log damage cannot be distinguished from a write that a crash tore.
     while written(&Role::NewestLog.file(directory)?)? < LOG_LEN_MIN {
         load.wait_progress(1, START_LIMIT)?;
     }

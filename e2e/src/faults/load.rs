@@ -246,7 +246,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether it stopped because it was told to.
+    /// Returns whether it stopped because it was asked to.
     fn write_until_lost(&self, client: &mut Client) -> Result<bool> {
         while !self.stop.load(Ordering::Relaxed) {
             if !self.pause.is_zero() {

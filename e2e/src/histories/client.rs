@@ -1,4 +1,4 @@
-//! One client: reads after sync, creates, sets and deletes, and writes down what it was told.
+//! One client: reads after sync, creates, sets and deletes, and records the replies.
 //!
 //! A write whose answer does not come may be done or not, now or later; a read without an answer says
 //! nothing and is left out.
@@ -123,7 +123,7 @@ impl Recorder {
         }
     }
 
-    /// Works until it is told to stop, and returns what it did.
+    /// Works until it is asked to stop, and returns what it did.
     ///
     /// # Errors
     /// When a server answered what it never may.
@@ -187,7 +187,7 @@ impl Recorder {
         self.at = next.unwrap_or_default();
     }
 
-    /// Returns whether it stopped because it was told to, rather than lose its connection.
+    /// Returns whether it stopped because it was asked to, rather than lose its connection.
     fn work(&mut self, client: &mut Client) -> Result<bool> {
         while !self.shared.stopped() {
             let n = self.random.below(KEYS);

@@ -2,7 +2,7 @@
 //!
 //! `tc` acts on what leaves a server's namespace. Where the kernel has `netem`, packets are delayed by
 //! a time that varies; elsewhere (`tbf`) they wait behind each other on a thin line, and some are
-//! lost. What is sent to a server whose hardware address is told wrongly arrives nowhere, and nobody
+//! lost. What is sent to a server whose hardware address is given wrongly arrives nowhere, and nobody
 //! hears of it.
 
 use std::path::Path;

@@ -100,7 +100,7 @@ const CHECKS: &[Check] = &[
         rule_costs::oldest_kubernetes_takes_the_rules,
     ),
     (
-        "objects that the API server refuses are told of",
+        "objects that the API server refuses are reported",
         refused_objects::refused_objects_are_reported,
     ),
     ("the leader's pod dies", faults::leader_pod_dies),

@@ -1,6 +1,6 @@
 //! How servers of Apache end by defects of their own, read from what they said.
 //!
-//! Only what is proven to be theirs is told apart; every other end stays a failure.
+//! Only what is proven to be theirs is distinguished; every other end stays a failure.
 
 use std::net::SocketAddr;
 

@@ -30,7 +30,7 @@ const TRANSIENT: [i32; 5] = [NO_QUORUM, IN_PROGRESS, -4, -112, -118];
 /// Pause before a change is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Where the members are told.
+/// Where the members are listed.
 const CONFIG_PATH: &str = "/zookeeper/config";
 
 /// `server.N` lines by N, roles and client addresses included.

@@ -80,7 +80,7 @@ pub const FLAKY: [Flaky; 6] = [
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.shared.TestSharedCount#testMultiClients()",
-        why: "counts what its readers are told, and Curator tells them the present value once more \
+        why: "counts the notifications of its readers, and Curator gives them the present value once more \
               when it reports the connection late. The writer then goes on early, and a reader may \
               see two changes as one",
         late: "org.apache.curator.framework.listen.ListenerManager#isEmpty:300",

@@ -92,7 +92,7 @@ fn copy_of_module(go: &Path, place: &Path) -> Result<PathBuf> {
     )?;
     let answer: Value = serde_json::from_str(&answer)?;
     let from = answer.get("Dir").and_then(Value::as_str);
-    let from = Path::new(from.context("go told no directory")?);
+    let from = Path::new(from.context("go named no directory")?);
     let copy = place.join("zk");
     if copy.exists() {
         return Ok(copy);

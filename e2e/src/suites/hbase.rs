@@ -20,7 +20,7 @@ use crate::{plain_http, shell};
 /// How long a request may take; the client gives up before (`hbase-site.xml`).
 const REQUEST_LIMIT: Duration = Duration::from_secs(120);
 
-/// How long the cluster may take to stop, after it was told to.
+/// How long the cluster may take to stop, after it was asked to.
 const STOP_LIMIT: Duration = Duration::from_secs(120);
 
 /// Most bytes of an answer that are read.

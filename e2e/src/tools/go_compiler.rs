@@ -126,7 +126,7 @@ fn download(old: &Path) -> Result<PathBuf> {
     let root = answer
         .get("Dir")
         .and_then(Value::as_str)
-        .context("go told no directory")?;
+        .context("go named no directory")?;
     // A module carries no permissions to execute.
     let root = Path::new(root);
     for directory in [

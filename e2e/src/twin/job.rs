@@ -13,7 +13,7 @@ use crate::faults::random::Random;
 use crate::peers::{Kind, Settings};
 use crate::progress::Progress;
 
-/// How often the rate is told.
+/// How often the rate is reported.
 const TELL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What to do.

@@ -127,7 +127,7 @@ impl ConfigHashes {
 }
 
 /// Builds every object of the ensemble: with these members, and `voter_replicas` pods of voters, whose
-/// StatefulSet has these claims; the templates have these config hashes, and servers are told these zones.
+/// StatefulSet has these claims; the templates have these config hashes, and servers are given these zones.
 pub fn build(
     ensemble: &ValidatedEnsemble,
     members: &Membership,

@@ -134,7 +134,7 @@ fn log(ensemble: &ValidatedEnsemble, step: &Step, outcome: &Outcome) {
     }
 }
 
-/// Tells each of them; those that were told stay told when another one does not answer.
+/// Tells each of them; those that got it keep it when another one does not answer.
 async fn form<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,

@@ -11,7 +11,7 @@ use super::plan::{RestartReason, Step};
 use super::validate::ValidatedEnsemble;
 
 /// How long an ensemble has the turn after its last restart, s: one that comes to no rest, because its window has
-/// ended or a pod does not start, is told of elsewhere.
+/// ended or a pod does not start, is reported elsewhere.
 const TURN_S: i64 = 900;
 
 /// What is known of ensembles, by namespace and name. It is lost when the operator ends: then all that is under way

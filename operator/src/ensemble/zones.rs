@@ -36,7 +36,7 @@ mod tests {
     use crate::ensemble::status::report;
     use crate::fixtures::{healthy, now, valid_with_observers};
 
-    /// The status after one look, and what servers are told in the next.
+    /// The status after one look, and what servers are given in the next.
     fn reported(
         ensemble: &ValidatedEnsemble,
         status: &ZkEnsembleStatus,

@@ -1,7 +1,7 @@
 //! What the operator shows to the servers, so that they do what it says.
 //!
 //! The operator keeps one random key, in a Secret of its own namespace. The password for an ensemble
-//! follows from the key and the identity of the ensemble, and the servers are told its digest only:
+//! follows from the key and the identity of the ensemble, and the servers are given its digest only:
 //! no Secret of any other namespace is read or written.
 //!
 //! When the key is another one, each server knows the old password until it has taken the new digest, and

@@ -33,7 +33,7 @@ async fn reported(fails: bool) -> Vec<Span> {
     let collector = Collector::new(at, None).unwrap();
     let traces = ReconcileTraces::start(Some(&collector), "operator-0", Handle::current()).unwrap();
     let client = client();
-    // Outside of reconciles, nothing is told.
+    // Outside of reconciles, nothing is reported.
     assert!(traces.client(&client).is_none());
     let members = TracedMembers::new(HttpMembers, traces.clone());
     let reconcile = async {

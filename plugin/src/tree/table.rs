@@ -6,7 +6,7 @@ use super::{BAD, GOOD, Lines, QUIET, STRONG, UNSURE, paint};
 use crate::text::{cut, len, pad, wrap};
 use crate::view::{Lag, Member, Role};
 
-/// What is told of each member. Where the terminal is narrow, the last ones are left out.
+/// What is shown of each member. Where the terminal is narrow, the last ones are left out.
 const TITLES: [&str; 8] = [
     "ID", "ROLE", "LAG", "READY", "ZXID", "RESTARTS", "NODE", "VERSION",
 ];

@@ -176,7 +176,7 @@ impl MadeUp {
         self
     }
 
-    /// The operator is told to do nothing.
+    /// The ensemble is suspended.
     pub(crate) fn suspended(mut self) -> Self {
         self.suspended = true;
         self

@@ -1,7 +1,7 @@
 //! One agent for one folder: who writes there says so in a small object, and goes on saying so.
 //!
 //! Clocks decide nothing. Another agent watches whether that object changes: if it does, somebody is alive. Where the
-//! store can compare versions, two agents that begin at the same moment are told apart as well.
+//! store can compare versions, two agents that begin at the same moment are distinguished as well.
 
 use std::time::Duration;
 

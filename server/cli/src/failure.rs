@@ -82,7 +82,7 @@ impl Failure {
         }
     }
 
-    /// For people; empty when they were told already.
+    /// For people; empty when it was printed already.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.message

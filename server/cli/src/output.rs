@@ -80,7 +80,7 @@ impl Events {
         f(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Prints from now on what this client is told, inside of a tokio runtime.
+    /// Prints from now on the notifications of this client, inside of a tokio runtime.
     pub fn follow(&self, notices: mpsc::Receiver<Notice>) {
         self.drain();
         self.with(|inner| inner.notices = Some(notices));

@@ -95,7 +95,7 @@ impl State {
     }
 }
 
-/// What a client is told without asking (`WatchedEvent`).
+/// A notification (`WatchedEvent`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
     /// `SyncConnected`, `Disconnected`, `Expired` and so on.

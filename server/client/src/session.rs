@@ -151,7 +151,7 @@ impl Session {
                     Err(why) => self.warn(why),
                 }
             }
-            // Nobody is there: who waits is told so, and may ask again.
+            // Nobody is there: who waits gets an error, and may ask again.
             while let Ok(call) = self.calls.try_recv() {
                 if call.effect == Effect::Close {
                     drop(call.answer.send(Ok(Response::Empty)));

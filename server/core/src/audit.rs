@@ -1,6 +1,6 @@
 //! What an audit log is made of: who asked for what, and what came of it.
 //!
-//! The same things are told as by Apache ZooKeeper 3.9: a write by the server that its client is connected to,
+//! The same things are logged as by Apache ZooKeeper 3.9: a write by the server that its client is connected to,
 //! when it is answered, and ephemerals that go with their session by every server.
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use crate::config::AuthSettings;
 use crate::db::TxnOutcome;
 use crate::request::auth;
 
-/// One thing to be told.
+/// One entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Audited {
     /// A client asked for a write.

@@ -60,7 +60,7 @@ pub struct PeerConfig {
     pub limits: ClientLimits,
     /// Changes of the membership while it runs.
     pub reconfig: ReconfigSettings,
-    /// Whether [`crate::audit::Audited`] is told.
+    /// Whether [`crate::audit::Audited`] is reported.
     pub audit: bool,
     /// Known mistakes to make; none outside of the simulator.
     pub bugs: Bugs,

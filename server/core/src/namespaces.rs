@@ -17,7 +17,7 @@ pub(crate) fn first_part(path: &str) -> Option<&str> {
     (!first.is_empty()).then_some(first)
 }
 
-/// Names that were told lately, so that the next event about one is no copy of it.
+/// Names that were reported lately, so that the next event about one is no copy of it.
 #[derive(Debug, Default)]
 pub(crate) struct Namespaces {
     all: BTreeSet<Arc<str>>,

@@ -391,7 +391,7 @@ pub enum PeerEvent {
     WatchesFired {
         /// Type of the event.
         kind: EventKind,
-        /// Connections that are told.
+        /// Connections that are notified.
         count: u64,
     },
     /// A client of this server read in a namespace.

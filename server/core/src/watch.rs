@@ -1,4 +1,4 @@
-//! Watches: who wants to know of what, and what they are told.
+//! Watches: who wants to know of what, and what they are notified of.
 //!
 //! They belong to a connection, live on one server only and are never replicated. Whether the
 //! watcher may know is asked when there is something to tell, and not when the watch is set.

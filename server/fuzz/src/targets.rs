@@ -9,7 +9,7 @@ pub(crate) mod server;
 
 use bytes::Bytes;
 
-/// The longest string or buffer that a decoder is told to take, bytes.
+/// The longest string or buffer that a decoder may take, bytes.
 const FIELD_LEN_MAX: usize = 1 << 20;
 
 /// Splits an input at lengths that are in it: one byte each, 255 for a longer piece of two bytes.

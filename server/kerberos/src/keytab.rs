@@ -140,7 +140,7 @@ impl Keytab {
     }
 
     /// Keys of this principal and type: first those of the wanted version, then the newest. Versions are not the
-    /// same everywhere: `ktpass` writes what it is told.
+    /// same everywhere: `ktpass` writes what it is given.
     pub(crate) fn keys(&self, principal: &Principal, enctype: Enctype, kvno: u32) -> Vec<&Key> {
         let mut found: Vec<(u32, &Key)> = self
             .of(principal)

@@ -1,4 +1,4 @@
-//! `quorate backup` and `quorate restore`: what they are told, and what they print. [`quorate_backup`] does the work.
+//! `quorate backup` and `quorate restore`: their arguments, and what they print. [`quorate_backup`] does the work.
 
 mod agent;
 mod arguments;

@@ -205,7 +205,7 @@ impl ServerContext {
             .clone()
     }
 
-    /// Renews the picture, so that it shows all that clients were told before this call. The last one stays if the
+    /// Renews the picture, so that it shows all that clients saw before this call. The last one stays if the
     /// core does not answer soon: that is when people need it most.
     pub async fn refresh(&self) {
         if !self.reading.is_over() {
@@ -308,7 +308,7 @@ impl ServerContext {
         }
     }
 
-    /// `gtmk`: nothing is traced by it, but what was set is told.
+    /// `gtmk`: nothing is traced by it, but what was set is reported.
     #[must_use]
     pub fn trace_mask(&self) -> i64 {
         self.trace_mask.load(Ordering::Relaxed)

@@ -26,7 +26,7 @@ pub(crate) struct Context {
     pub ports: BTreeSet<u8>,
     /// Followers that accept observers.
     pub masters: BTreeSet<u8>,
-    /// Servers that were told that nothing depends on them.
+    /// Servers that were informed that nothing depends on them.
     pub may_leave: BTreeSet<u8>,
     /// How much slower a disk is than usual.
     pub slow_disks: BTreeMap<u8, u64>,

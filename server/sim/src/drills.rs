@@ -172,7 +172,7 @@ impl World {
         self.next_step(us, Step::Busy { until });
     }
 
-    /// A server is told to stop: if it leads, it transfers the leadership first.
+    /// A server is asked to stop: if it leads, it transfers the leadership first.
     fn restart(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
             self.next_step(500_000, Step::Next);

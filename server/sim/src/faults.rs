@@ -44,7 +44,7 @@ pub(crate) enum Fault {
     LagThenBlackout,
     /// The leader dies while the others cannot reach each other.
     LongElection,
-    /// The leader is told to transfer the leadership, to any or to a certain server.
+    /// The leader is asked to transfer the leadership, to any or to a certain server.
     Transfer,
     /// The same, and one of the servers dies in the middle of it.
     BrokenTransfer,

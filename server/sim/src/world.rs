@@ -119,7 +119,7 @@ pub(crate) enum Event {
     Heal { ways: Vec<(Host, Host)> },
     /// A disk is as quick as before.
     QuickDisk { sid: u8 },
-    /// A server is told to transfer the leadership.
+    /// A server is asked to transfer the leadership.
     Transfer {
         sid: u8,
         to: Option<u8>,
@@ -140,7 +140,7 @@ pub(crate) struct World {
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
     /// For scenarios of several faults.
     pub(crate) scenario_dice: Dice,
-    /// Until then a scenario is told, and no other fault happens.
+    /// Until then a scenario runs, and no other fault happens.
     pub(crate) calm_until: Us,
     pub(crate) operation_dice: Dice,
     /// The id whose vote is moving.

@@ -1,4 +1,4 @@
-//! One change that many clients watch: how long until each of them is told.
+//! One change that many clients watch: how long until each of them is notified.
 
 use std::time::{Duration, Instant};
 
@@ -18,13 +18,13 @@ const CLIENTS: usize = 1_000;
 /// The node that is watched.
 const PATH: &[u8] = b"/bench/0";
 
-/// Longest time until all are told.
+/// Longest time until all are notified.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Measures with each number of clients.
 ///
 /// # Errors
-/// When a server does not come up, or a client is not told.
+/// When a server does not come up, or a client is not notified.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
@@ -52,7 +52,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// Lets all but the last session watch, lets that one write, and returns after how many ms the last was told.
+/// Lets all but the last session watch, lets that one write, and returns after how many ms the last was notified.
 fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
     let watching = generator.sessions().saturating_sub(1);
     let now = generator.now();
@@ -75,7 +75,7 @@ fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
     let end = due.saturating_add(nanos(LIMIT));
     while left > 0 || generator.under_way() > 0 {
         if generator.turn(end, &mut reported)? >= end {
-            bail!("{left} of {watching} clients were not told of a change");
+            bail!("{left} of {watching} clients were not notified of a change");
         }
         for reported in reported
             .iter()

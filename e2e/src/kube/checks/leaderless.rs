@@ -48,7 +48,7 @@ impl Counted {
     }
 }
 
-/// What the servers of an ensemble told since the watch began.
+/// What the servers of an ensemble reported since the watch began.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     /// By uid of the pod.

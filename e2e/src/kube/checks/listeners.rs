@@ -1,4 +1,4 @@
-//! Further Services for clients: they come, lead to the servers, are told in the status, and go again.
+//! Further Services for clients: they come, lead to the servers, are reported in the status, and go again.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub(super) fn listeners_come_and_go(bench: &Bench<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     ensure!(uids(&bench.zke.pods()?) == before, "pods were restarted");
     Ok(format!(
-        "a client read through port {port} of each node, the status told {connect}, no pod was restarted"
+        "a client read through port {port} of each node, the status reported {connect}, no pod was restarted"
     ))
 }
 

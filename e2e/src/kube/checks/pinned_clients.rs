@@ -1,5 +1,5 @@
 //! One client for each server, connected to its pod and not through a Service: what it notices, and
-//! whether its server was told to stop by then.
+//! whether its server was asked to stop by then.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

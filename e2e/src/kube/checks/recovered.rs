@@ -71,7 +71,7 @@ pub(super) fn continues_from_one_voter(bench: &Bench<'_>) -> Result<String> {
     let pods: Vec<String> = bench.zke.pods()?.iter().map(pod_name).collect();
     let (survivor, lost) = pods.split_last().context("a voter")?;
     lose(&bench.zke, lost)?;
-    wait_for("the loss to be told", LOST_LIMIT, || {
+    wait_for("the loss to be reported", LOST_LIMIT, || {
         let object = bench.zke.get().map_err(|error| error.to_string())?;
         let found = condition(&object, "QuorumAvailable").and_then(|c| c.get("reason"));
         (found == Some(&Value::from("QuorumDataLost")))

@@ -99,7 +99,7 @@ fn members(bench: &Bench<'_>, wanted: &[u64]) -> Result<()> {
     })
 }
 
-/// A person is told what to do, and another voter may be lost.
+/// The status says what to do, and another voter may be lost.
 fn says_so(bench: &Bench<'_>) -> Result<()> {
     let object = bench.zke.get()?;
     let shown = |kind: &str, field: &str| {

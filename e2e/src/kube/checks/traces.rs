@@ -89,7 +89,7 @@ fn wanted(bench: &Bench<'_>) -> Result<BTreeSet<String>> {
     Ok(wanted)
 }
 
-/// Who told something: pods with their zones, and the operator.
+/// Who reported something: pods with their zones, and the operator.
 fn reported(spans: &[Span]) -> BTreeSet<String> {
     let who = |span: &Span| {
         let of = |key: &str| span.resource.get(key);

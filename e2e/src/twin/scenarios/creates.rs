@@ -47,7 +47,7 @@ fn kinds() -> Scenario {
 
 fn checks() -> Scenario {
     scenario(
-        "the first check that fails is told",
+        "the first check that fails is reported",
         lines![
             open(0),
             send(

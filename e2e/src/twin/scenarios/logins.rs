@@ -182,7 +182,7 @@ fn demand() -> Scenario {
 
 fn failing() -> Scenario {
     scenario(
-        "a failure is only told",
+        "a failure is only reported",
         lines![
             open(0),
             login(0, "bob", "wrong"),

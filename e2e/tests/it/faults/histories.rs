@@ -1,4 +1,4 @@
-//! What clients of ensembles under faults were told is linearizable.
+//! What clients of ensembles under faults saw is linearizable.
 
 use anyhow::{Result, ensure};
 use quorate_e2e::histories::{self, Arguments};

@@ -134,7 +134,7 @@ fn lines(kind: Kind) -> Result<Vec<String>> {
         let reported = all()?.matches(EPHEMERAL_GONE).count();
         (reported == 2)
             .then_some(())
-            .ok_or(format!("{reported} are told"))
+            .ok_or(format!("{reported} are reported"))
     })?;
     server.terminate()?;
     let text = fs::read_to_string(&log)?;

@@ -25,7 +25,7 @@ fn is_absent(name: &str) -> bool {
     .any(|set| name.ends_with(set) && name != "quorum_ack_latency")
 }
 
-/// What is told of each namespace, as far as it is told from the start.
+/// What is shown of each namespace, as far as it is reported from the start.
 const NAMESPACE_SETS: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
 
 /// Adds the names that an answer of `mntr` has, as Prometheus sees them: a summary is one name there.

@@ -89,7 +89,7 @@ impl Due {
 
 /// Decides what the operator has to make now of what it keeps itself; each time one thing. An authority
 /// that follows another one is trusted first, beside it, and signs when everybody has heard of it: servers
-/// that were told and servers that were not must let each other in all the time.
+/// that have it and servers that have not must let each other in all the time.
 pub(super) fn due(seen: &Certificates, names: &BTreeSet<String>, now: Timestamp) -> Option<Due> {
     let authority = match &seen.authority {
         Seen::Absent => Some(Cause::Missing),

@@ -27,7 +27,7 @@ const FIELDS: [(&str, &str); 7] = [
 /// Fields of the server's container.
 const SERVER_FIELDS: [(&str, &str); 2] = [("resources", "resources"), ("ports", "ports")];
 
-/// What changed since this pod was made; empty where that cannot be told.
+/// What changed since this pod was made; empty where that is not known.
 pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
     let labels = pod.metadata.labels.as_ref();
     let revision = labels.and_then(|labels| labels.get("controller-revision-hash"));

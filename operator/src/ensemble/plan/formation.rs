@@ -1,5 +1,5 @@
-//! How an ensemble begins: empty servers have no vote until they are told that nothing can have been
-//! lost, and they are told so once only.
+//! How an ensemble begins: empty servers have no vote until they are informed that nothing can have been
+//! lost, and that happens once only.
 
 use super::{Place, Quorum, Step, migration};
 use crate::ensemble::observe::Observed;
@@ -13,7 +13,7 @@ pub(crate) enum Forming {
     Complete,
     /// Something has to come first.
     Waits(String),
-    /// The servers are being told.
+    /// The servers are being bootstrapped.
     Goes,
 }
 
@@ -77,7 +77,7 @@ fn choose(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<Vec<Place
                 ));
             }
             History::Damaged => return Err(format!("the volume of {pod} is damaged")),
-            // Told in an earlier process of this operator.
+            // Bootstrapped by an earlier process of this operator.
             History::Whole => {}
             History::Lost => empty.push(Place {
                 server_id: id,

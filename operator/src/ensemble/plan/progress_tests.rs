@@ -1,4 +1,4 @@
-//! What people and the loop are told while something is under way: the reasons of Ready and Progressing, the
+//! What people and the loop learn while something is under way: the reasons of Ready and Progressing, the
 //! operation in the status, and when the next look is.
 
 use quorate_crd::condition_type::{PROGRESSING, READY};

@@ -161,7 +161,7 @@ fn survivor<'a>(
     Ok((*id, report))
 }
 
-/// Servers that are no members and do not answer: one of them may have got a vote that nobody told of yet.
+/// Servers that are no members and do not answer: one of them may have got a vote that nobody has reported yet.
 fn unheard(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
     let places = observed
         .voter_set

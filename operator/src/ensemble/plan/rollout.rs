@@ -6,7 +6,7 @@
 //!   others are well;
 //! - any other outdated pod that takes part may go only when all voters take part, are ready and have
 //!   been so for a while, after the observers, followers before the leader. The leader passes on the
-//!   lead when it is told to stop.
+//!   lead when it is asked to stop.
 
 use std::collections::BTreeSet;
 

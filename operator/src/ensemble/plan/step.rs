@@ -40,7 +40,7 @@ pub enum Step {
         uid: String,
         /// Why, for the log, the event and the metric.
         why: RestartReason,
-        /// What is otherwise in the new spec, as far as it can be told.
+        /// What is otherwise in the new spec, as far as it is known.
         changes: Vec<String>,
     },
     /// Give a server a vote.

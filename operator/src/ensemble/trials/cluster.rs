@@ -132,7 +132,7 @@ impl Cluster {
             .map_or(0, |n| usize::try_from(n).unwrap())
     }
 
-    /// An event about a restart is told apart from those about other pods: repeated ones are counted under the
+    /// An event about a restart is distinguished from those about other pods: repeated ones are counted under the
     /// note of the first.
     fn check_event(&mut self, event: &Value) {
         let text = |pointer: &str| event.pointer(pointer).and_then(Value::as_str);

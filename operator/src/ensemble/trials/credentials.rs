@@ -200,7 +200,7 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     let world = World::new(cluster);
     tell(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
-    // An operator that nobody knows is refused, and that is told.
+    // An operator that nobody knows is refused, and that is reported.
     rotate(&mut world.cluster(), 2);
     rotate(&mut world.cluster(), 3);
     world

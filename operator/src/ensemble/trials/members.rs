@@ -13,7 +13,7 @@ use crate::members::{
     Undone, VoteRequest,
 };
 
-/// What is told of an operator that a server does not know.
+/// What is reported of an operator that a server does not know.
 pub(super) const STRANGER: &str = "the operator is a stranger";
 
 /// The servers, as one operator reaches them.

@@ -67,7 +67,7 @@ pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
     ["/status", "/reason", "/message"].map(|field| text(found, field).to_owned())
 }
 
-/// What was told of in events.
+/// What was reported in events.
 pub(super) fn events(world: &World, about: &str) -> usize {
     let cluster = world.cluster();
     let scenario = cluster.witness.scenario.iter();

@@ -19,7 +19,7 @@ pub(super) struct Witness {
     /// The last record of each kind that may only go one way.
     formed: bool,
     version: u64,
-    /// Lives of servers that were told that their ensemble begins.
+    /// Lives of servers that were informed that their ensemble begins.
     reported: BTreeMap<u8, String>,
 }
 
@@ -65,15 +65,15 @@ impl Witness {
         }
     }
 
-    /// A server is told that its ensemble begins.
+    /// A server is informed that its ensemble begins.
     pub(super) fn reported(&mut self, id: u8, instance_id: &str, began: bool) {
         if began {
             self.violation(format!(
-                "server {id} is told to begin, and the ensemble has begun"
+                "server {id} is asked to begin, and the ensemble has begun"
             ));
         }
         if self.reported.insert(id, instance_id.to_owned()).as_deref() == Some(instance_id) {
-            self.violation(format!("server {id} is told to begin twice"));
+            self.violation(format!("server {id} is asked to begin twice"));
         }
     }
 

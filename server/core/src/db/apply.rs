@@ -18,7 +18,7 @@ use super::{Database, node_digest};
 
 /// A change of one node that watches may be interested in, in the order of the transaction.
 ///
-/// With the ACLs of that moment, which decide who may be told.
+/// With the ACLs of that moment, which decide who may be notified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// The node appeared.
@@ -52,7 +52,7 @@ pub enum Change {
     },
 }
 
-/// What came of a transaction, as the client will be told.
+/// What came of a transaction, for the reply to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TxnOutcome {
     /// A session began.

@@ -3,7 +3,7 @@
 //!
 //! `/zookeeper/quota/a/b/zookeeper_limits` limits what is at and below `/a/b`; the usage is kept in
 //! `zookeeper_stats` beside it, changed in place whenever a node there comes, goes or changes its
-//! length: no version moves and nobody is told.
+//! length: no version moves and no watch fires.
 
 use std::collections::{BTreeMap, BTreeSet};
 

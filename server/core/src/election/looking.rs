@@ -20,7 +20,7 @@ const RESEND_MIN_MS: u64 = 200;
 /// then cost a minute, and one small message per peer and some seconds costs nothing.
 const RESEND_MAX_MS: u64 = 3200;
 
-/// When it is first told that nobody is elected, ms after the begin; then after twice that, and so on.
+/// When it is first logged that nobody is elected, ms after the begin; then after twice that, and so on.
 const REPORT_MIN_MS: u64 = 2_000;
 const REPORT_MAX_MS: u64 = 300_000;
 
@@ -94,7 +94,7 @@ pub(crate) struct Looking {
     lost: Option<Sid>,
     /// What the others said last.
     said: BTreeMap<Sid, VoteStatus>,
-    /// When it is told next that nobody is elected, and how long after that again.
+    /// When it is logged next that nobody is elected, and how long after that again.
     report_at: Mono,
     report_ms: u64,
     report_due: bool,
@@ -198,7 +198,7 @@ impl Looking {
 
     /// Whether a vote of this round is worse than the present proposal, so that its server has to
     /// hear of that one: it may have begun to look after it was sent. Once for each vote: a server that
-    /// cannot take the better one answers what it is told.
+    /// cannot take the better one answers the votes that it gets.
     pub(crate) fn knows_better(&self, from: Sid, n: &Notification) -> bool {
         let vote = Vote::from_wire(n.vote);
         let better = n.round == self.round && self.proposal.beats(&vote, self.ignore_zxid);

@@ -252,7 +252,7 @@ impl Local {
         goes_on
     }
 
-    /// Should this request fail, its client is told `code`.
+    /// Should this request fail, its client gets `code`.
     pub(crate) fn say_instead(&mut self, session: SessionId, xid: Xid, code: ErrorCode) {
         self.instead.insert((session, xid), code);
     }
@@ -274,7 +274,7 @@ impl Local {
         self.history.push(Recent::new(entry.zxid(), &entry.raw));
         self.tail.push(entry);
         if self.tail.is_too_much() {
-            // Nobody is told what came of it.
+            // Nobody learns what came of it.
             self.clients.state_replaced(false, out);
             for entry in self.tail.take() {
                 self.apply(&entry, Way::History, out);

@@ -2,7 +2,7 @@
 //! its clients that are under way have their answers.
 //!
 //! The leader may still have to do what it was asked over the old connection after the new one was
-//! synchronized: what came of such a write could not be told any more, and its client would lose its
+//! synchronized: what came of such a write could not be answered, and its client would lose its
 //! connection for a change of the members that it need not notice.
 
 use super::{Peer, Role};

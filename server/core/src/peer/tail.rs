@@ -1,5 +1,5 @@
 //! The uncommitted tail: logged transactions that are not known to be committed while no leader is established.
-//! They are applied, answered and told of when one is.
+//! They are applied, answered and notified when one is.
 
 use std::collections::VecDeque;
 

@@ -23,7 +23,7 @@ const SUPER: &str = "super";
 /// Why an auth packet ends the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// The client is told that it failed.
+    /// The client learns that it failed.
     Notification,
     /// The connection closes without a word, so that the client tries another server.
     Untold,

@@ -55,9 +55,9 @@ pub(crate) struct Outstanding {
     touched: VecDeque<(Zxid, String)>,
     digest: u64,
     journal: Option<Journal>,
-    /// Namespaces of writes that a quota refused, until they are told.
+    /// Namespaces of writes that a quota refused, until they are reported.
     over_quota: Vec<Arc<str>>,
-    /// That a reconfiguration was refused, until it is told.
+    /// That a reconfiguration was refused, until it is reported.
     refused: Option<PeerEvent>,
 }
 

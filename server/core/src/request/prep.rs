@@ -93,7 +93,7 @@ pub(crate) fn prepare(
         Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
         Write::Client(Request::Restore(body)) => prep.restore(body),
         Write::DeleteContainer { path } => prep.cleanup(path),
-        // Reads take no transaction; a learner that forwards one is told so.
+        // Reads take no transaction; a learner that forwards one gets an error.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
     outcome.unwrap_or_else(|code| TxnBody::Error {

@@ -11,7 +11,7 @@ use crate::io::ConnId;
 #[derive(Debug)]
 pub(crate) struct Notification {
     pub(crate) event: WatcherEvent,
-    /// Who may not read this is not told, though its watch is used up (section 12.3).
+    /// Who may not read this is not notified, though its watch is used up.
     pub(crate) acl: AclList,
     /// In the order of their numbers.
     pub(crate) conns: Vec<ConnId>,

@@ -269,7 +269,7 @@ impl WatchTable {
         before != after
     }
 
-    /// Who is to be told of something at `path`, each once, in the order of their connections; uses
+    /// Who is to be notified of something at `path`, each once, in the order of their connections; uses
     /// up the standard watches among them.
     pub(crate) fn trigger(&mut self, registry: Registry, path: &str) -> Vec<ConnId> {
         let mut reported = Vec::new();

@@ -110,7 +110,7 @@ pub(crate) struct Learner {
     leader_supports_transfer: bool,
     /// Whether the leader said that it ends with the next config that it commits.
     leader_gives_up: bool,
-    /// Not before then the leader is told again that its transactions leave another tree here.
+    /// Not before then the leader is informed again that its transactions leave another tree here.
     differs_again_at: Mono,
     /// The observers that follow this server.
     observer_master: Option<ObserverMaster>,

@@ -128,7 +128,7 @@ fn without_a_quorum_that_agrees_everybody_goes_on_and_it_is_said() {
 #[test]
 fn a_server_that_gave_up_its_data_shows_it_to_nobody() {
     let (mut c, session) = with_wrong_data(1);
-    // It is told, and cut off before a leader has sent anything.
+    // It is informed, and cut off before a leader has sent anything.
     let (conn, _) = c.connect(3, Some(&session));
     c.send_until(3, conn, (1, create("/b", 0)), "1: Outvoted");
     c.cut_off(3);

@@ -263,7 +263,7 @@ fn who_went_to_another_server_is_not_held_for_the_next_leader() {
         }
         assert_eq!(c.take(old), []);
         c.kill(3);
-        assert_eq!(c.take(old), [LOST], "told: {is_notified}");
+        assert_eq!(c.take(old), [LOST], "reported: {is_notified}");
         c.run(2000);
         c.send(2, new, 2, create("/b", 0));
         assert_eq!(c.headers(new), [(2, 0)]);

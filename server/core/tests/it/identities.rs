@@ -1,4 +1,4 @@
-//! Who clients are, in which order they hear of it, and what they are told of what they watch.
+//! Who clients are, in which order they hear of it, and what their watches report.
 
 use bytes::Bytes;
 use zk_core::sasl::{Client, Judged, Service};

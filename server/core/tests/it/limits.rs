@@ -1,4 +1,4 @@
-//! What clients may leave in the memory of a server, and what they are told when it is too much.
+//! What clients may leave in the memory of a server, and what they get when it is too much.
 
 use zk_core::config::ClientLimits;
 use zk_core::{ConnId, SessionKinds};

@@ -79,7 +79,7 @@ fn a_voter_of_five_that_promised_an_epoch_nobody_established_gets_its_vote_back(
     a_promise_of_one(5);
 }
 
-/// Whether server 3 is about to be told by `from` that it leads.
+/// Whether server 3 is about to hear from `from` that it leads.
 fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
     let Some((
         3,

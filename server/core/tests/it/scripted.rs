@@ -265,7 +265,7 @@ impl Scripted {
         self.closed.iter().any(|(closed, _)| *closed == link)
     }
 
-    /// How often something was told whose text begins so.
+    /// How often something was reported whose text begins so.
     pub(crate) fn reported(&self, what: &str) -> usize {
         let events = self.events.iter().map(|event| format!("{event:?}"));
         events.filter(|event| event.starts_with(what)).count()

@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Longest head of a request, bytes.
 const HEAD_LEN_MAX: usize = 64 * 1024;
 
-/// What who speaks plain HTTP is told where that is not taken.
+/// The answer to plain HTTP where that is not taken.
 const HTTPS_ONLY: &str = "this port speaks HTTPS only (admin.forceHttps)\n";
 
 /// What the connections of a port share.

@@ -30,7 +30,7 @@ const LOCAL_ENDS: [&str; 7] = [
 /// What comes before the domain of a cluster in the names of its Services and pods.
 const OF_SERVICES: &str = ".svc.";
 
-/// Longest piece of a header that is told back, characters.
+/// Longest piece of a header that is echoed, characters.
 const SHOWN_LEN_MAX: usize = 100;
 
 /// How a way in is called.

@@ -1,4 +1,4 @@
-//! `quorate backup run`: one pass after the other, until it is told to stop.
+//! `quorate backup run`: one pass after the other, until it is asked to stop.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -54,7 +54,7 @@ impl JaasError {
     }
 }
 
-/// What a login module of Kerberos is told.
+/// What a login module of Kerberos is given.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Krb5 {
     /// Where the module stands, counted from 1.
@@ -111,7 +111,7 @@ fn letter_case(line: usize, right: &str) -> JaasError {
     JaasError { line, why }
 }
 
-/// What login modules are told.
+/// What login modules are given.
 #[derive(Default)]
 struct Module {
     /// An option that is not heard.

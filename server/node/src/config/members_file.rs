@@ -4,7 +4,7 @@
 //! Two lists are there at a start: the server lines of `zoo.cfg`, which whoever wrote them gave a version
 //! (`quorate.members.version`), and the file, which the server writes whenever the members change. The
 //! newer one counts. So the list of `zoo.cfg` forms an ensemble, the file carries it on, and a disk that
-//! was away while the members changed is told by a newer list of `zoo.cfg` what it missed.
+//! was away while the members changed learns from a newer list of `zoo.cfg` what it missed.
 //!
 //! The file is the text form of a config with its version in the last line; `<file>.next` is the same
 //! for a config that is proposed. Apache has no such files: it rewrites `zoo.cfg` (`super::dynamic`).

@@ -149,7 +149,7 @@ impl Migration {
         (Mode::Ensemble { sid, membership }, joining)
     }
 
-    /// How the old ensemble, by its own config, differs from what this server was told. Servers that count quorums
+    /// How the old ensemble, by its own config, differs from what this server was given. Servers that count quorums
     /// differently could elect two leaders, and with mixed-up ids the wrong old server would be stopped.
     #[must_use]
     pub fn mismatch(&self, theirs: &Membership) -> Option<String> {

@@ -85,7 +85,7 @@ impl MembersFrom {
     }
 }
 
-/// Everything that a server is told.
+/// Everything that a server is given.
 #[derive(Clone)]
 pub struct Settings {
     /// The file.

@@ -75,7 +75,7 @@ pub(super) struct Timed<'a> {
     snapshot_began: Duration,
     snapshot: Duration,
     txns: u64,
-    /// Items and transactions until the clock is looked at again, and when it was told how far this is.
+    /// Items and transactions until the clock is looked at again, and when it was reported how far this is.
     until_look: u32,
     reported_at: Duration,
 }

@@ -1,6 +1,6 @@
 //! Carries out what the core wants done.
 //!
-//! Nothing in here waits: a queue that is full closes its connection, and the core is told.
+//! Nothing in here waits: a queue that is full closes its connection, and the core is informed.
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};

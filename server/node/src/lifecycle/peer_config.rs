@@ -1,4 +1,4 @@
-//! What the core is told of the settings.
+//! What the core gets of the settings.
 
 use zk_core::config::ClientLimits;
 use zk_core::{Bugs, HistoryLimits, PeerConfig};

@@ -45,7 +45,7 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(20);
 /// Between two looks whether it is free.
 const LOCK_PAUSE: Duration = Duration::from_millis(200);
 
-/// Runs the server until it is told to stop.
+/// Runs the server until it is asked to stop.
 ///
 /// # Errors
 /// It cannot start.

@@ -50,7 +50,7 @@ pub async fn run(context: &ServerContext, to: Option<Sid>, patience: Duration) -
 /// lead from its socket and takes part in an election of its own first.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
-/// A leader that is told to stop transfers the leadership first, and goes when its successor serves with
+/// A leader that is asked to stop transfers the leadership first, and goes when its successor serves with
 /// a quorum of others: by then everybody has heard, and nothing depends on this server.
 pub async fn before_stop(context: &ServerContext) {
     if !context.settings.transfer {

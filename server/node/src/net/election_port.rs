@@ -55,7 +55,7 @@ pub struct Addresses {
     pub others: BTreeMap<Sid, Vec<HostPort>>,
 }
 
-/// What the transport is told.
+/// What the transport is given.
 #[derive(Debug, Clone)]
 pub struct ElectionSettings {
     /// Own id.

@@ -2,7 +2,7 @@
 //!
 //! Lines are those of Apache ZooKeeper 3.9 (`AuditEvent`), with lines about logins beside them. They are made
 //! and written by a thread of their own. Nobody waits for it: where the disk is slower than the clients, what
-//! does not fit into the queue is lost, counted, and told in the audit log itself.
+//! does not fit into the queue is lost, counted, and reported in the audit log itself.
 
 mod line;
 mod queue;

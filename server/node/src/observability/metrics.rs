@@ -228,7 +228,7 @@ pub struct Metrics {
     pub log_space: Space,
     /// When the last snapshot was durable, s since 1970; 0: there is none.
     pub snapshot_at: Gauge,
-    /// What is told by the first part of the path.
+    /// What is reported by the first part of the path.
     pub namespaces: Namespaces,
     /// Metrics that Apache has of its stages and that have a meaning here.
     pub stages: Stages,

@@ -250,6 +250,6 @@ fn refused_connections_are_summed_up_in_the_log() {
     let lines = wait_for("the sum", || {
         Some(reported()).filter(|counts| counts.iter().sum::<u64>() == 3000)
     });
-    assert_eq!(lines[0], 1, "the first is told at once");
+    assert_eq!(lines[0], 1, "the first is reported at once");
     assert!(lines.len() < 20, "{lines:?}");
 }

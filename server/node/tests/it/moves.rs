@@ -578,7 +578,7 @@ fn none_is_left_out() {
     let elsewhere = ELSEWHERE.iter().map(|(name, ..)| *name);
     let all: Vec<&str> = lists.into_iter().chain(without).chain(elsewhere).collect();
     let reported: BTreeSet<&str> = all.iter().copied().collect();
-    assert_eq!(reported.len(), all.len(), "one is told of twice");
+    assert_eq!(reported.len(), all.len(), "one is reported twice");
     assert_eq!(served, reported);
     for (name, file, test) in ELSEWHERE {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);

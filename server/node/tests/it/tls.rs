@@ -249,7 +249,7 @@ fn one_port_takes_plain_and_tls_and_words() {
     assert!(Client::open(socket, stream, None).is_err());
 }
 
-/// Writes without pause on one session until told to stop; returns how often.
+/// Writes without pause on one session until asked to stop; returns how often.
 struct Load {
     stop: Arc<AtomicBool>,
     writes: Arc<AtomicU64>,

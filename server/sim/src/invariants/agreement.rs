@@ -32,7 +32,7 @@ pub(crate) struct History {
     entries: BTreeMap<Zxid, Entry>,
     /// Last transaction of the history with which an epoch began.
     bases: BTreeMap<Epoch, Zxid>,
-    /// Committed transactions with their digests, where some server told one.
+    /// Committed transactions with their digests, where some server reported one.
     committed: BTreeMap<Zxid, Option<u64>>,
     log_ends: BTreeMap<u8, Zxid>,
 }
@@ -128,7 +128,7 @@ impl History {
         at == zxid
     }
 
-    /// The digest that the tree must have after `zxid`; `None` when nobody told.
+    /// The digest that the tree must have after `zxid`; `None` when nobody reported.
     pub(crate) fn digest(&self, zxid: Zxid) -> Option<u64> {
         let zxid = self.real(zxid);
         if let Some(Some(digest)) = self.committed.get(&zxid) {

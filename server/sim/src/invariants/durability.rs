@@ -1,5 +1,5 @@
 //! Durability: what is committed is on the disks of a quorum, and a disk gives back what it was
-//! told to keep.
+//! asked to keep.
 //!
 //! Zab, phase 3: a leader commits what a quorum has acknowledged, and a follower acknowledges what
 //! it has written to stable storage.

@@ -46,7 +46,7 @@ impl Failover {
         })
     }
 
-    /// A server is lost, or told to transfer the leadership.
+    /// A server is lost, or asked to transfer the leadership.
     pub(crate) fn goes(&mut self, sid: u8, now: Us) {
         if self.leader == Some(sid) {
             self.lost_at.get_or_insert(now);

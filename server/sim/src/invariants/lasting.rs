@@ -1,9 +1,9 @@
-//! Lasting watches: each change that one covers is told, once, in order, and before anything that
+//! Lasting watches: each change that one covers is reported, once, in order, and before anything that
 //! reveals it, for as long as the connection lasts.
 //!
 //! Apache ZooKeeper 3.6, `addWatch` (ZOOKEEPER-1416): persistent watches tell of a node and of its
 //! children's coming and going, recursive ones of everything below a path but not of children as such.
-//! What happens while the client has no connection is not told.
+//! What happens while the client has no connection is not reported.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,13 @@ use crate::oracle::{Change, Oracle};
 
 const NAME: &str = "lasting watches";
 
-/// One change as a client is told of it.
+/// One change as a client is notified of it.
 type SeenChange = (Zxid, String, Change);
 
 #[derive(Debug)]
 struct Watch {
     recursive: bool,
-    /// Everything up to here was told.
+    /// Everything up to here was reported.
     since: Zxid,
     reported: Vec<SeenChange>,
 }
@@ -111,13 +111,15 @@ impl Lasting {
             let fresh = zxid > watch.since && zxid >= last;
             watch.reported.push((zxid, path.to_owned(), change));
             ensure(fresh || self.lost, NAME, || {
-                format!("client {client} is told of {change:?} of {path} at {zxid} after {last}")
+                format!(
+                    "client {client} is notified of {change:?} of {path} at {zxid} after {last}"
+                )
             })?;
         }
         Ok(covered)
     }
 
-    /// A reply shows the state at `zxid`: what is covered up to there was told before, exactly.
+    /// A reply shows the state at `zxid`: what is covered up to there was reported before, exactly.
     pub(crate) fn revealed(&mut self, client: u8, zxid: Zxid, oracle: &Oracle) -> CheckResult {
         if self.lost {
             return Ok(());
@@ -137,7 +139,7 @@ impl Lasting {
             reported.sort_unstable();
             ensure(reported == happened, NAME, || {
                 format!(
-                    "client {client} sees {zxid}; on {at} it was told of {reported:?}, what happened \
+                    "client {client} sees {zxid}; on {at} it was notified of {reported:?}, what happened \
                      since {} is {happened:?}",
                     watch.since
                 )

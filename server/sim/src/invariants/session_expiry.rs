@@ -2,7 +2,7 @@
 //! without a leader does not count.
 //!
 //! Apache ZooKeeper, `SessionTrackerImpl` and `LeaderZooKeeperServer`: the leader alone decides, by
-//! what it heard itself and what its learners' pings told; a new leader gives every session its full
+//! what it heard itself and what its learners' pings reported; a new leader gives every session its full
 //! time-out anew.
 
 use std::collections::BTreeMap;

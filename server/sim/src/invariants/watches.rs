@@ -177,7 +177,7 @@ impl Watches {
         if xid == SET_WATCHES_XID {
             self.catching_up.clear();
             self.lasting.set_again(zxid);
-            // A node that came and went while nobody was connected is not told of.
+            // A node that came and went while nobody was connected is not reported.
             for (path, armed) in &mut self.armed {
                 if armed.exist.is_some() && oracle.node(path, zxid).is_none() {
                     armed.exist = Some(zxid);
@@ -195,7 +195,7 @@ impl Watches {
             let missed = first(armed.data.or(armed.exist), &DATA).or(first(armed.child, &CHILD));
             ensure(missed.is_none(), NAME, || {
                 format!(
-                    "client {client} sees {zxid} in answer to {xid}, but was not told of \
+                    "client {client} sees {zxid} in answer to {xid}, but was not notified of \
                      {missed:?} of {path}, which it watches ({armed:?})"
                 )
             })?;

@@ -99,7 +99,7 @@ impl RawLog {
         self.offset
     }
 
-    /// The next record; `None` where no more can be told apart.
+    /// The next record; `None` where no more can be distinguished.
     ///
     /// # Errors
     /// The system's.
@@ -142,7 +142,7 @@ pub struct LogEnd {
     pub torn: Option<&'static str>,
 }
 
-/// Judges a log file as recovery would; `seen` is told how far the reading came.
+/// Judges a log file as recovery would; `seen` gets how far the reading came.
 ///
 /// # Errors
 /// Damage, with its offset.

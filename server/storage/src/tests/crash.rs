@@ -224,7 +224,7 @@ impl Run {
             );
             assert!(found >= before, "{found:?} {before:?}");
         }
-        // What a recovery told its caller may not be forgotten by the next power loss.
+        // What a recovery reported to its caller may not be forgotten by the next power loss.
         model.accepted = recovered.accepted_epoch;
         model.current = recovered.current_epoch;
         model.history = found;
@@ -331,7 +331,7 @@ fn a_batch_torn_by_sectors_is_cut_off() {
     );
 }
 
-/// Once, a seed of the simulator told this scenario, and the server did not start any more.
+/// Once, a seed of the simulator found this scenario, and the server did not start any more.
 #[test]
 fn a_batch_that_lost_its_first_sector_and_kept_later_ones_is_cut_off() {
     const LOG: &str = "/data/version-2/log.100000001";
@@ -369,7 +369,7 @@ fn a_batch_that_lost_its_first_sector_and_kept_later_ones_is_cut_off() {
     assert_eq!(recovered.torn_tail, None);
 }
 
-/// The old state may come back before anybody was told that it is wrong, and never after that.
+/// The old state may come back before anybody learned that it is wrong, and never after that.
 #[test]
 fn a_crash_does_not_bring_back_what_was_outvoted() {
     let (old, new) = ([z(1, 1), z(1, 2)], [z(2, 1)]);

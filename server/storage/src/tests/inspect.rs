@@ -32,7 +32,7 @@ fn written() -> (tempfile::TempDir, PathBuf) {
     (dir, version_dir)
 }
 
-/// All records that can be told apart, and where the next one would begin.
+/// All records that can be distinguished, and where the next one would begin.
 fn records(path: &Path) -> (Vec<RawRecord>, u64) {
     let mut log = RawLog::open(path).unwrap();
     let mut found = Vec::new();

@@ -2,7 +2,7 @@
 //!
 //! What stands behind the last good record is judged here: nothing (zeros up to the end), a torn
 //! write, or damage. A torn write is the last thing in its file and no complete record comes behind
-//! it; nobody can have been told that it is durable. Everything else is damage, because records that
+//! it; nobody can have learned that it is durable. Everything else is damage, because records that
 //! somebody may have been promised are unreadable.
 //!
 //! A batch of records is written at once, and of its sectors any may reach the disk before a power

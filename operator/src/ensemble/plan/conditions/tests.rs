@@ -1,4 +1,4 @@
-//! What people are told about pods that do not run, and what is no fault.
+//! What the status says about pods that do not run, and what is no fault.
 
 use quorate_crd::condition_type::{DEGRADED, READY};
 

@@ -113,7 +113,7 @@ impl Servers {
         self.end_lost_lead();
     }
 
-    /// An empty server is told that its ensemble begins, in the process in which it was seen empty, and whether it
+    /// An empty server is informed that its ensemble begins, in the process in which it was seen empty, and whether it
     /// begins with what was restored for it.
     pub(in crate::ensemble) fn form(&mut self, id: u8, instance_id: &str, restored: bool) {
         let processes = self.processes.get(&id).map(u32::to_string);

@@ -177,7 +177,7 @@ fn a_worse_vote_is_answered_once() {
     let worse = vote(2, 4, 1).notify(ServerState::Looking, Round(1), "");
     assert!(b.looking.knows_better(Sid(2), &worse));
     b.hear(2, ServerState::Looking, vote(2, 4, 1), 1);
-    assert!(!b.looking.knows_better(Sid(2), &worse), "it was told");
+    assert!(!b.looking.knows_better(Sid(2), &worse), "it was reported");
     assert!(b.looking.knows_better(Sid(3), &worse));
 }
 

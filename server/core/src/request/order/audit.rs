@@ -1,4 +1,4 @@
-//! What clients ask for, told to the audit log.
+//! What clients ask for, for the audit log.
 
 use std::sync::Arc;
 

@@ -15,7 +15,7 @@ use super::Prep;
 use crate::db::CONFIG_PATH;
 use crate::status::PeerEvent;
 
-/// Letters of a reason that are told: a client may send a million of them.
+/// Letters of a reason that are reported: a client may send a million of them.
 const WHY_MAX: usize = 300;
 
 /// How a server is written whom a request brings in.

@@ -90,7 +90,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Once a quorum has the same tree, whoever has another one is told.
+    /// Once a quorum has the same tree, whoever has another one is informed.
     fn judge(&mut self, local: &mut Local, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         let Some(comparison) = &mut self.comparison else {
             return Ok(());

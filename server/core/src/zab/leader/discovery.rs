@@ -115,7 +115,7 @@ impl Leading {
         );
     }
 
-    /// This server's own promise is durable: the epoch may be told.
+    /// This server's own promise is durable: the epoch may be sent.
     pub(super) fn epoch_promised(
         &mut self,
         epoch: Epoch,

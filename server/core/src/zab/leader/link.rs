@@ -46,7 +46,7 @@ pub(crate) struct Link {
     pub(crate) supports_transfer: bool,
     /// Whether it is about to stop.
     pub(crate) leaves: bool,
-    /// Whether it was told that it may.
+    /// Whether it was informed that it may.
     pub(crate) let_go: bool,
     pub(crate) state: LinkState,
     /// Whether it understands heartbeats.

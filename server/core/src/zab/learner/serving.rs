@@ -404,7 +404,7 @@ impl Learner {
         }
     }
 
-    /// A sign of life of a session, told with the next ping.
+    /// A sign of life of a session, sent with the next ping.
     pub(crate) fn touch_session(&mut self, session: SessionId, timeout_ms: i32) {
         if matches!(self.stage, Stage::Serving) {
             self.touched.insert(session, timeout_ms);

@@ -75,7 +75,7 @@ fn judge(waited: Duration, max: Option<Duration>) -> Passed {
     }
 }
 
-/// What the core is told instead of a request that is late; pings and the end of a session are
+/// What the core gets instead of a request that is late; pings and the end of a session are
 /// carried out however late they are.
 pub(super) fn late(frame: ClientFrame) -> ClientFrame {
     match frame {

@@ -280,7 +280,7 @@ async fn session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     }
     let why = tokio::select! {
         why = read_frames(frames, conn, client) => why,
-        // Whoever ended it has told why.
+        // Whoever ended it has logged why.
         done = client.outbox.drain_to(&mut writer) => Ending::Usual(done.unwrap_or_else(|e| e.to_string())),
     };
     // Until the core hears of it, answers may still come.

@@ -117,7 +117,7 @@ fn client_verifier(
 ) -> Result<Arc<ClientVerifier>, String> {
     let roots = trusted.roots.clone();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
-        // A client that is told whose certificates are wanted shows none rather than
+        // A client that learns whose certificates are wanted shows none rather than
         // a wrong one, and nobody learns from the log what is wrong with it.
         .clear_root_hint_subjects();
     let verifier = match client_auth {

@@ -28,7 +28,7 @@ struct State {
     waiting: VecDeque<Timed>,
     bytes: usize,
     closed: bool,
-    /// Lost since it was told.
+    /// Lost since it was reported.
     lost: u64,
 }
 
@@ -81,11 +81,11 @@ impl Queue {
         })
     }
 
-    /// So many lines could not be written; they are to be told with the next batch.
+    /// So many lines could not be written; they are to be reported with the next batch.
     pub(super) fn failed(&self, lines: u64) {
         self.lines.lost.add(lines);
         let mut state = self.lock();
-        // At the end there is nobody left to be told.
+        // At the end there is nobody left to report to.
         if !state.closed {
             state.lost += lines;
         }

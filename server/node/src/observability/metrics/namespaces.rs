@@ -10,7 +10,7 @@ use zk_core::db::QuotaTotals;
 
 use super::{ByKind, Counter, Limit, Summary};
 
-/// Namespaces that are told apart. There may be more of them; those that come then are not counted, so that
+/// Namespaces that are distinguished. There may be more of them; those that come then are not counted, so that
 /// nobody who may create nodes fills the memory of the server, and of whoever scrapes it.
 const NAMESPACES_MAX: usize = 1000;
 

@@ -53,7 +53,7 @@ pub struct Stages {
     pub startup_txns: Summary,
     /// Reading all at the start, ms.
     pub startup: Summary,
-    /// Connections told of a node that appeared, for each event.
+    /// Connections notified of a node that appeared, for each event.
     pub node_created: Summary,
     /// The same of one that went.
     pub node_deleted: Summary,

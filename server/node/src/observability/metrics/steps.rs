@@ -134,7 +134,7 @@ impl Steps {
         self.step.commits += 1;
     }
 
-    /// An observer of this follower was told of a commit.
+    /// An observer of this follower was sent a commit.
     pub(crate) fn passed_on(&mut self, took: Duration) {
         *self.step.passing_on.get_or_insert_default() += took;
     }

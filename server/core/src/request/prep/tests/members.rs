@@ -95,7 +95,7 @@ fn the_log_has_who_asked_for_other_members_and_why_they_stay() {
             why: expected.to_owned(),
         };
         assert_eq!(b.out.take_refused(), Some(refused));
-        assert_eq!(b.out.take_refused(), None, "it is told once");
+        assert_eq!(b.out.take_refused(), None, "it is reported once");
     }
 }
 

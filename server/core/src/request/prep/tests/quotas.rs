@@ -89,7 +89,7 @@ fn a_limit_counts_only_for_writes_that_need_more_of_what_it_limits() {
             over.iter().map(|n| &**n).eq(reported.iter().copied()),
             "{limits} {over:?}"
         );
-        assert!(b.out.take_over_quota().is_empty(), "it is told once");
+        assert!(b.out.take_over_quota().is_empty(), "it is reported once");
     }
 }
 

@@ -1,4 +1,4 @@
-//! `conf`, `envi`, `dirs`: what the server was told and where it runs.
+//! `conf`, `envi`, `dirs`: what the server was given and where it runs.
 //!
 //! Source: `ConfCommand`, `ZooKeeperServerConf`, `Environment.list` of Apache ZooKeeper 3.9. What
 //! only a Java machine has is filled with the nearest thing that there is.
