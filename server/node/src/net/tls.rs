@@ -12,6 +12,7 @@ mod accept;
 mod certificate;
 mod chain;
 mod context;
+mod der;
 mod elliptic;
 mod files;
 mod form;

@@ -5,7 +5,7 @@
 
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::certificate::{OCTET_STRING, SEQUENCE, expect, next};
+use super::der::{OCTET_STRING, SEQUENCE, expect, next};
 
 /// Tag of the public half in a private key.
 const PUBLIC: u8 = 0xa1;

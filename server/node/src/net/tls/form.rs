@@ -5,7 +5,8 @@
 
 use std::path::Path;
 
-use super::certificate::{Certificate, INTEGER, SEQUENCE, expect, next};
+use super::certificate::Certificate;
+use super::der::{INTEGER, SEQUENCE, expect, next};
 use super::jks;
 use crate::config::of_bouncy_castle;
 

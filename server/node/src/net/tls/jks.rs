@@ -11,7 +11,7 @@
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::certificate::{OCTET_STRING, SEQUENCE, expect};
+use super::der::{OCTET_STRING, SEQUENCE, expect};
 use super::stores::{Fault, Identity, only_key};
 
 /// First bytes of such a store.

@@ -4,7 +4,7 @@
 //! identities: RFC 2253, with Java's own choice of what is escaped. ACLs depend on every character,
 //! oddities included: all strings are read as UTF-8, whatever their type says.
 
-use super::certificate::{Element, expect, next};
+use super::der::{Element, expect, next};
 
 const SET: u8 = 0x31;
 const SEQUENCE: u8 = 0x30;

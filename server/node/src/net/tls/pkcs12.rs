@@ -9,7 +9,8 @@ use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::certificate::{Certificate, INTEGER, SEQUENCE, expect, next};
+use super::certificate::Certificate;
+use super::der::{INTEGER, SEQUENCE, expect, next};
 use super::stores::{Fault, Identity, only_key};
 
 /// More certificates than that are no chain.

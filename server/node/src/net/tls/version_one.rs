@@ -11,7 +11,8 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore};
 
-use super::certificate::{Certificate, INTEGER, SEQUENCE, expect, next};
+use super::certificate::Certificate;
+use super::der::{INTEGER, SEQUENCE, expect, next};
 
 const BIT_STRING: u8 = 0x03;
 
