@@ -128,6 +128,7 @@ fn a_quorum_is_lost() {
 #[test]
 fn a_server_joins() {
     let made = healthy()
+        .says(2, |said| said.learners.retain(|l| l.server_id != 3))
         .says(3, |said| {
             said.joining = true;
             said.role = "observer".into();
