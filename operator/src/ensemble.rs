@@ -10,6 +10,7 @@ pub mod build;
 mod carry_out;
 pub mod certificates;
 pub mod condition;
+mod context;
 pub mod controller;
 mod deeds;
 mod delete;
@@ -21,6 +22,7 @@ mod merge_patch;
 pub mod migration;
 mod neighbours;
 pub mod observe;
+mod ownership;
 pub mod plan;
 pub mod refusals;
 mod rehearsal;
@@ -34,28 +36,22 @@ pub mod undone;
 pub mod validate;
 pub mod zones;
 
-use std::sync::Arc;
-
-use k8s_openapi::jiff::Timestamp;
-use kube::Client;
 use kube::runtime::controller::Action;
-use kube::runtime::events::Recorder;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
-use self::apply::Ledger;
+pub use self::context::Context;
+use self::context::{name_of, write};
 use self::deeds::{Deeds, Found};
 use self::error::ReconcileError;
 pub use self::neighbours::Neighbours;
-use self::neighbours::Whose;
 use self::observe::Observed;
+use self::ownership::Whose;
 use self::plan::Plan;
 use self::retained::Hindrance;
 pub use self::turns::Turns;
-use self::validate::{Defaults, ValidatedEnsemble};
-use crate::leadership::Leadership;
+use self::validate::ValidatedEnsemble;
 use crate::members::Members;
-use crate::metrics::{Metrics, View};
-use crate::traces::ReconcileTraces;
+use crate::metrics::View;
 
 /// Interval of looking at an ensemble that cannot be carried out; a change of it comes as an event.
 const REQUEUE_INVALID: std::time::Duration = std::time::Duration::from_secs(60);
@@ -71,33 +67,6 @@ const REQUEUE_DELETING: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Interval of looking again when an object had changed before it was written.
 const REQUEUE_CONFLICT: std::time::Duration = std::time::Duration::from_millis(300);
-
-/// What a reconcile works with; clones share what is remembered.
-#[derive(Clone)]
-pub struct Context<M> {
-    /// The way to the API server.
-    pub client: Client,
-    /// The way to the servers.
-    pub members: M,
-    /// Whether this operator is the one that works.
-    pub leadership: Arc<Leadership>,
-    /// Settings of the operator.
-    pub defaults: Defaults,
-    /// Counters.
-    pub metrics: Metrics,
-    /// What time it is.
-    pub clock: fn() -> Timestamp,
-    /// Where events are written.
-    pub recorder: Recorder,
-    /// What was written last.
-    pub ledger: Arc<Ledger>,
-    /// Other operators.
-    pub neighbours: Arc<Neighbours>,
-    /// Which ensemble is updated now.
-    pub turns: Arc<Turns>,
-    /// What reconciles waited for.
-    pub traces: ReconcileTraces,
-}
 
 /// Brings one ensemble a step closer to its spec and reports.
 ///
@@ -140,7 +109,7 @@ async fn look<M: Members>(
         return Ok(Action::await_change());
     };
     context.metrics.looks(namespace, name, (context.clock)());
-    let object = match neighbours::whose(context, object).await? {
+    let object = match ownership::whose(context, object).await? {
         Whose::Mine(object) => *object,
         Whose::Another(again) => {
             forget(context, namespace, name);
@@ -301,32 +270,6 @@ async fn publish<M: Members>(
     let now = (context.clock)();
     context.metrics.shows(&before, status, view, now);
     Ok(())
-}
-
-/// Namespace and name.
-fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileError> {
-    let metadata = &object.metadata;
-    let name = metadata.name.as_deref();
-    let namespace = metadata.namespace.as_deref();
-    Ok((
-        namespace.ok_or(ReconcileError::Incomplete("namespace"))?,
-        name.ok_or(ReconcileError::Incomplete("name"))?,
-    ))
-}
-
-/// Writes the status if it differs, and returns the object as it is then.
-async fn write<M: Members>(
-    context: &Context<M>,
-    object: ZkEnsemble,
-    namespace: &str,
-    name: &str,
-    status: &ZkEnsembleStatus,
-) -> Result<ZkEnsemble, ReconcileError> {
-    let written = status::write(&context.client, &object, namespace, name, status).await?;
-    if written.is_some() {
-        context.metrics.status_written();
-    }
-    Ok(written.unwrap_or(object))
 }
 
 /// Tells the log what has changed for people; the status itself says the rest.

@@ -9,8 +9,8 @@ use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use tokio::time::timeout;
 
-use super::Context;
 use super::build::server_line;
+use super::context::Context;
 use super::delete::{DELETE_WITHIN, Deletion, delete};
 use super::error::{Called, ReconcileError};
 use super::plan::{Place, Step};

@@ -9,6 +9,7 @@ use super::apply::Applied;
 use super::carry_out::{Outcome, carry_out};
 use super::certificates::Due;
 use super::condition::{Condition, ConditionStatus};
+use super::context::Context;
 use super::error::ReconcileError;
 use super::merge_patch::merge_patch;
 use super::observe::Observed;
@@ -18,7 +19,7 @@ use super::rehearsal::{Wanted, missing, outdated, rehearse, unclaimed};
 use super::retry::retry_pods;
 use super::validate::ValidatedEnsemble;
 use super::zones::zones_of;
-use super::{Context, apply, build, certificates, events, migration, refusals, retained};
+use super::{apply, build, certificates, events, migration, refusals, retained};
 use crate::members::Members;
 
 /// How long a pod may be missing before its controller is taken to have failed, s: it creates the pod and its claim
