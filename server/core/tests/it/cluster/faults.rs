@@ -1,0 +1,76 @@
+//! Members that are killed or cut off, and disks that are changed behind their backs.
+
+use zk_core::Input;
+use zk_wire::Sid;
+
+use super::{Cluster, Disk};
+
+impl Cluster {
+    pub(crate) fn kill(&mut self, sid: i64) {
+        let sid = Sid(sid);
+        let member = self.members.get_mut(&sid).unwrap();
+        member.peer = None;
+        member.quorum_port = false;
+        member.observer_port = false;
+        self.dialing.retain(|(me, ..)| *me != sid);
+        self.queue.retain(|(to, _)| *to != sid);
+        for (learner, a, leader, b) in std::mem::take(&mut self.links) {
+            if learner == sid {
+                self.queue
+                    .push_back((leader, Input::LinkClosed { link: b }));
+            } else if leader == sid {
+                self.queue
+                    .push_back((learner, Input::LinkClosed { link: a }));
+            } else {
+                self.links.push((learner, a, leader, b));
+            }
+        }
+        self.settle();
+    }
+
+    /// Nobody reaches a server, and it notices nothing of the time until it is back.
+    pub(crate) fn cut_off(&mut self, sid: i64) {
+        let member = self.members.get_mut(&Sid(sid)).unwrap();
+        let peer = member.peer.take();
+        member.cut_off = peer;
+        self.kill(sid);
+    }
+
+    /// A server that was cut off is back: as what it was, with its clients, and without any connection to others.
+    pub(crate) fn back(&mut self, sid: i64) {
+        let member = self.members.get_mut(&Sid(sid)).unwrap();
+        member.peer = member.cut_off.take();
+        self.settle();
+    }
+
+    /// A server that stopped loses its disk.
+    pub(crate) fn wipe(&mut self, sid: i64) {
+        self.members.get_mut(&Sid(sid)).unwrap().disk = Disk::default();
+    }
+
+    /// A server that stopped finds other data in its log.
+    pub(crate) fn change_log(&mut self, sid: i64, from: &[u8], to: &[u8]) {
+        let log = &mut self.members.get_mut(&Sid(sid)).unwrap().disk.log;
+        let mut changed = 0;
+        for raw in log.iter_mut() {
+            let mut bytes = raw.to_vec();
+            let at = bytes.windows(from.len()).position(|part| part == from);
+            if let Some(at) = at {
+                bytes[at..at + from.len()].copy_from_slice(to);
+                *raw = bytes.into();
+                changed += 1;
+            }
+        }
+        assert_eq!(changed, 1);
+    }
+
+    /// A copy of the disk of a server.
+    pub(crate) fn disk(&self, sid: i64) -> Disk {
+        self.members[&Sid(sid)].disk.clone()
+    }
+
+    /// A server that stopped gets a disk of earlier times.
+    pub(crate) fn put_disk(&mut self, sid: i64, disk: Disk) {
+        self.members.get_mut(&Sid(sid)).unwrap().disk = disk;
+    }
+}
