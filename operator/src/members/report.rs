@@ -167,7 +167,7 @@ impl From<ReportedRole> for MemberRole {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use quorate_admin::status::ConfigPage;
+    use quorate_admin::status::{ConfigPage, RefusalPage};
 
     use super::*;
 
@@ -207,6 +207,29 @@ pub(super) mod tests {
         assert!(report.config.proposed && !report.is_blank());
         let lost = read(|page| page.history = "lost".into()).unwrap();
         assert_eq!(lost.history, History::Lost);
+    }
+
+    #[test]
+    fn settings_and_learners_are_kept() {
+        assert_eq!(read(|_| ()).unwrap().settings, None);
+        let settings = SettingsPage {
+            revision: "0f".into(),
+            refused: Some(RefusalPage {
+                revision: Some("1e".into()),
+                error: "zoo.cfg: bad".into(),
+            }),
+            pending: vec!["snapCount".into()],
+        };
+        let report = read(|page| {
+            page.settings = Some(settings.clone());
+            page.learners.push(Learner {
+                lag: 4,
+                ..Learner::default()
+            });
+        })
+        .unwrap();
+        assert_eq!(report.settings, Some(settings));
+        assert_eq!(report.learners.first().map(|l| l.lag), Some(4));
     }
 
     #[test]

@@ -80,6 +80,11 @@ mod tests {
         assert_eq!(read.subject, read.issuer);
         assert_eq!(time_text(read.not_before), "2020-02-29T00:00:00Z");
         assert_eq!(time_text(read.not_after), "2051-01-01T00:00:00Z");
+        let mut windows = made.der().windows(13);
+        let time = windows.position(|bytes| bytes == b"200229000000Z").unwrap();
+        let mut damaged = made.der().to_vec();
+        damaged[time + 11] = b'x';
+        assert_eq!(Certificate::parse(&damaged), None, "a letter in a time");
         for len in 0..made.der().len() {
             let cut = made.der().get(..len).unwrap();
             assert_eq!(Certificate::parse(cut), None, "{len} bytes");
