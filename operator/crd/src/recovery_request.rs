@@ -96,6 +96,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_zxid_has_its_prefix() {
+        assert_eq!(parse_zxid("0x300000005"), Some(0x3_0000_0005));
+        assert_eq!(parse_zxid("5"), None);
+    }
+
+    #[test]
     fn a_request_is_read_as_it_is_written() {
         let request = Request {
             from: "orders-voter-0".to_owned(),

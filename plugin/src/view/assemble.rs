@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
+use quorate_crd::recovery_request::parse_zxid;
 use quorate_crd::{Member as OnRecord, MemberRole, MemberState, ZkEnsemble};
 
 use super::{Backup, Condition, Counts, Doing, Lag, Member, Role, View};
 use crate::names::{Named, Names};
 use crate::pods;
-use crate::report::{Report, zxid};
+use crate::report::Report;
 use crate::text::clean;
 
 /// What came of asking a server.
@@ -282,7 +283,10 @@ fn lag(report: &Report, leader: &Report) -> Option<Lag> {
             ms: Some(learner.lag_ms),
         });
     }
-    let (here, there) = (zxid(&report.zxid_applied)?, zxid(&leader.zxid_applied)?);
+    let (here, there) = (
+        parse_zxid(&report.zxid_applied)?,
+        parse_zxid(&leader.zxid_applied)?,
+    );
     let txns = (here >> 32 == there >> 32).then(|| there.saturating_sub(here));
     Some(Lag { txns, ms: None })
 }
