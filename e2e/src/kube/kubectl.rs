@@ -2,11 +2,16 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use crate::peers::wait_for;
 use crate::{shell, tools};
+
+/// Longer than any grace period of a pod here.
+const DELETED_LIMIT: Duration = Duration::from_secs(180);
 
 /// kubectl with its kubeconfig.
 #[derive(Debug, Clone)]
@@ -58,6 +63,32 @@ impl Kubectl {
         words.extend(what);
         let text = self.run(&words)?;
         serde_json::from_str(&text).context("kubectl printed no JSON")
+    }
+
+    /// Deletes the pods that these words select, and waits until they are gone. kubectl's own wait can miss that a
+    /// StatefulSet has made another pod of the same name, and then never ends.
+    ///
+    /// # Errors
+    /// When kubectl fails, or a pod stays.
+    pub fn delete_pods(&self, namespace: &str, selection: &[&str]) -> Result<()> {
+        let uids = |selection: &[&str], path: &str| {
+            let words = ["get", "pods", "--namespace", namespace, "--output", path];
+            self.run(&[&words[..], selection].concat())
+        };
+        let listed = "jsonpath={.items[*].metadata.uid}";
+        let deleted = uids(
+            selection,
+            "jsonpath={.metadata.uid} {.items[*].metadata.uid}",
+        )?;
+        let words = ["delete", "pods", "--namespace", namespace, "--wait=false"];
+        self.run(&[&words[..], selection].concat())?;
+        wait_for("deleted pods to go", DELETED_LIMIT, || {
+            let present = uids(&[], listed).map_err(|error| error.to_string())?;
+            let stays = deleted.split_whitespace().find(|uid| present.contains(uid));
+            stays.map_or(Ok(()), |uid| {
+                Err(format!("the pod with the uid {uid} stays"))
+            })
+        })
     }
 
     /// Applies a manifest, as a person would with `kubectl apply -f`.

@@ -253,8 +253,10 @@ fn move_away(bench: &Bench<'_>, victim: &str) -> Result<()> {
 /// Deletes a pod, and waits until there is another one of its name.
 fn replace(bench: &Bench<'_>, victim: &str) -> Result<()> {
     let before = uids(&bench.zke.pods()?);
-    let words = ["delete", "pod", victim, "--namespace", bench.zke.namespace];
-    bench.zke.kubectl.run(&words)?;
+    bench
+        .zke
+        .kubectl
+        .delete_pods(bench.zke.namespace, &[victim])?;
     wait_for("another pod in its place", REPLACED_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?;
         let mut pods = pods.iter().filter(|pod| pod_name(pod) == victim);

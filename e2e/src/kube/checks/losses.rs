@@ -89,11 +89,10 @@ pub(super) fn victim(bench: &Bench<'_>, of_leader: bool) -> Result<Node> {
             return Ok(node.clone());
         }
         // It leads where this program runs: another pod is asked to.
-        let words = ["delete", "pod", "--namespace", bench.zke.namespace, &leader];
         bench
             .zke
             .kubectl
-            .run(&words)
+            .delete_pods(bench.zke.namespace, &[&leader])
             .map_err(|error| error.to_string())?;
         bench
             .zke

@@ -305,8 +305,7 @@ fn empty_a_zone(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
 fn emptied(bench: &Bench<'_>, zone: &str) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let selector = format!("quorate.dev/role=observer,quorate.dev/zone={zone}");
-    let words = ["delete", "pods", "--namespace", namespace, "--selector"];
-    kubectl.run(&[&words[..], &[&selector]].concat())?;
+    kubectl.delete_pods(namespace, &["--selector", &selector])?;
     wait_for("the conditions to say so", READY_LIMIT, || {
         let object = bench.zke.get().map_err(|error| error.to_string())?;
         let reason = |kind| {

@@ -66,8 +66,10 @@ pub(in crate::kube::checks) fn disk_fills(bench: &Bench<'_>) -> Result<String> {
 /// Deletes a pod, and waits for the one in its place.
 fn replace(bench: &Bench<'_>, name: &str) -> Result<()> {
     let before = super::pod(bench, name)?;
-    let words = ["delete", "pod", name, "--namespace", bench.zke.namespace];
-    bench.zke.kubectl.run(&words)?;
+    bench
+        .zke
+        .kubectl
+        .delete_pods(bench.zke.namespace, &[name])?;
     wait_for("another pod in its place", READY_LIMIT, || {
         let now = super::pod(bench, name).map_err(|error| error.to_string())?;
         (uid(&now) != uid(&before) && is_ready(&now))
