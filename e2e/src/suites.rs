@@ -128,11 +128,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     }
     let worse: Vec<String> = comparisons
         .iter()
-        .flat_map(|c| {
-            c.regressions()
-                .into_iter()
-                .map(|name| format!("{}: {name}", c.suite))
-        })
+        .flat_map(|c| c.regressions().into_iter().map(|name| regression(c, name)))
         .collect();
     if plan.kinds.contains(&Kind::Quorate) && !worse.is_empty() {
         bail!(
@@ -145,6 +141,13 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         check_flaky(progress, &plan.kinds)?;
     }
     Ok(())
+}
+
+fn regression(comparison: &Comparison, name: &str) -> String {
+    let result = comparison.quorate.get(name);
+    let race = result.and_then(|result| flaky::known_race(name, result));
+    let race = race.map(|why| format!(" (it has a race on any server: it {why})"));
+    format!("{}: {name}{}", comparison.suite, race.unwrap_or_default())
 }
 
 fn check_flaky(progress: &Progress, kinds: &[Kind]) -> Result<()> {
@@ -197,7 +200,7 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
 /// Runs the tests of a suite, or those with these names.
 type Run = fn(&Progress, &Place, Option<&[String]>) -> Result<TestResults>;
 
-/// Runs a suite. Each test has one try, but for those that are known to fail by chance.
+/// Runs a suite. Each test has one try.
 ///
 /// # Errors
 /// When it cannot run.
@@ -218,12 +221,7 @@ pub fn run_one(
         Suite::Curator => curator::run,
     };
     let place = Place::new(kind)?;
-    let once = |only: Option<&[String]>| run(progress, &place, only);
-    let mut results = once(only)?;
-    flaky::settle(&mut results, |names| {
-        progress.say(format!("failed by chance: {}", names.join(", ")));
-        once(Some(names))
-    })?;
+    let results = run(progress, &place, only)?;
     if !failed(&results).is_empty() {
         progress.say(format!(
             "reports and logs are kept in {}",

@@ -1,10 +1,9 @@
 //! The tests that fail by chance, whoever's server they run against, because they race against their
 //! own client.
 //!
-//! Every other test has one try. A test in this list may fail in the way that its entry tells, and
-//! then runs until it passes; one that never passes, or fails in another way, has failed. An entry
-//! names the methods of the client whose pause loses its race: so it can be seen on each server that
-//! the test fails in this way, and an entry that does not is an error.
+//! No test is repeated. When one of these fails in the way that its entry describes, it has failed, and
+//! the report names its race. An entry names the methods of the client whose pause loses the race: so
+//! it can be seen on each server that the test fails in this way, and an entry that does not is an error.
 
 use anyhow::Result;
 
@@ -13,9 +12,6 @@ use super::result::{TestResult, TestResults};
 use super::{Suite, curator};
 use crate::peers::Kind;
 use crate::progress::Progress;
-
-/// How often a test of the list may run. The one that fails most did so in one of four runs.
-const TRIES: usize = 10;
 
 /// How often the client pauses in vain before an entry counts as wrong: a machine with too much to
 /// do shifts other threads, too.
@@ -109,34 +105,11 @@ fn one_apart(read: &[&str], written: &[&str]) -> bool {
     again && read.get(same + 1..) == written.get(same..)
 }
 
-/// Whether a test failed in the way that its entry tells.
-fn is_by_chance(name: &str, result: &TestResult) -> bool {
-    let entry = FLAKY.iter().find(|flaky| flaky.test == name);
-    matches!((entry, result), (Some(flaky), TestResult::Failed(why)) if (flaky.is_expected)(why))
-}
-
-/// Runs the tests that failed by chance until they pass, or for as often as that can be chance.
-///
-/// # Errors
-/// As `run`.
-pub fn settle(
-    results: &mut TestResults,
-    mut run: impl FnMut(&[String]) -> Result<TestResults>,
-) -> Result<()> {
-    for _ in 1..TRIES {
-        let by_chance = results
-            .iter()
-            .filter(|(name, result)| is_by_chance(name, result));
-        let open: Vec<String> = by_chance.map(|(name, _)| name.clone()).collect();
-        if open.is_empty() {
-            break;
-        }
-        let mut again = run(&open)?;
-        // Others may have run along with them.
-        again.retain(|name, _| open.contains(name));
-        results.extend(again);
-    }
-    Ok(())
+/// The race of a test that failed in the way that its entry describes.
+#[must_use]
+pub fn known_race(name: &str, result: &TestResult) -> Option<&'static str> {
+    let flaky = FLAKY.iter().find(|flaky| flaky.test == name)?;
+    matches!(result, TestResult::Failed(why) if (flaky.is_expected)(why)).then_some(flaky.why)
 }
 
 /// Lets every test of the list lose its race on servers of one kind, and returns those that do not
@@ -159,7 +132,7 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
         let fails = |flaky: &&Flaky| {
             results
                 .get(flaky.test)
-                .is_some_and(|v| is_by_chance(flaky.test, v))
+                .is_some_and(|v| known_race(flaky.test, v).is_some())
         };
         open.retain(|flaky| !fails(flaky));
         if open.is_empty() {
@@ -206,7 +179,7 @@ mod tests {
     fn counts_may_differ_by_one_and_in_no_other_way() {
         let is_by_chance = |read: &str| {
             let reason = format!("expected: <[{read}]> but was: <[7, 3, 3, 9]>");
-            is_by_chance(COUNTS, &failed(&reason))
+            known_race(COUNTS, &failed(&reason)).is_some()
         };
         for read in [
             "10, 7, 3, 3, 9",
@@ -228,48 +201,7 @@ mod tests {
             assert!(!is_by_chance(read), "{read}");
         }
         let elsewhere = failed("expected: <[7, 7]> but was: <[7]>");
-        assert!(!super::is_by_chance("a.Test#other()", &elsewhere));
-    }
-
-    #[test]
-    fn only_what_fails_by_chance_runs_again() {
-        let chance = failed("expected: <[10, 1]> but was: <[1]>");
-        let mut results = TestResults::from([
-            (COUNTS.to_owned(), chance.clone()),
-            ("a.Test#other()".to_owned(), failed("no")),
-        ]);
-        let mut runs = 0;
-        settle(&mut results, |names| {
-            assert_eq!(names, [COUNTS]);
-            runs += 1;
-            let result = if runs < 3 {
-                chance.clone()
-            } else {
-                TestResult::Passed
-            };
-            Ok(TestResults::from([
-                (COUNTS.to_owned(), result),
-                ("a.Test#other()".to_owned(), TestResult::Passed),
-            ]))
-        })
-        .unwrap();
-        assert_eq!(runs, 3);
-        assert_eq!(results[COUNTS], TestResult::Passed);
-        assert_eq!(results["a.Test#other()"], failed("no"));
-    }
-
-    #[test]
-    fn what_never_passes_or_fails_otherwise_has_failed() {
-        let chance = failed("expected: <[10, 1]> but was: <[1]>");
-        for (then, most) in [(chance.clone(), TRIES - 1), (failed("lost"), 1)] {
-            let mut results = TestResults::from([(COUNTS.to_owned(), chance.clone())]);
-            let mut runs = 0;
-            settle(&mut results, |_| {
-                runs += 1;
-                Ok(TestResults::from([(COUNTS.to_owned(), then.clone())]))
-            })
-            .unwrap();
-            assert_eq!((runs, &results[COUNTS]), (most, &then));
-        }
+        assert_eq!(known_race("a.Test#other()", &elsewhere), None);
+        assert_eq!(known_race(COUNTS, &TestResult::Passed), None);
     }
 }
