@@ -118,3 +118,19 @@ fn has_data(
     }
     Ok(false)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{healthy, valid_from_backup};
+
+    #[test]
+    fn damaged_data_does_not_take_the_place_of_a_backup() {
+        let ensemble = valid_from_backup(1);
+        let observed = healthy(&ensemble, 1);
+        let mut report = observed.voters[&1].report.clone().unwrap();
+        assert_eq!(has_data(&ensemble, &observed, &report), Ok(true));
+        report.history = History::Damaged;
+        assert!(has_data(&ensemble, &observed, &report).is_err());
+    }
+}

@@ -29,7 +29,7 @@ use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;
 
-/// Random tests in a run of the unit tests; `QUORATE_RANDOM_TESTS` asks for more.
+/// Random tests in a run of the unit tests; `QUORATE_PLANNER_RUNS` asks for more.
 const RUNS: u64 = 3_000;
 
 /// Events of a random test while things go wrong.

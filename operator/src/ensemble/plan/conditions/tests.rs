@@ -1,10 +1,10 @@
 //! What the status says about pods that do not run, and what is no fault.
 
-use quorate_crd::condition_type::{DEGRADED, READY};
+use quorate_crd::condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
 
 use crate::ensemble::observe::{Fault, Observed, ServerPod};
-use crate::ensemble::plan::plan;
 use crate::ensemble::plan::tests::condition;
+use crate::ensemble::plan::{Plan, plan};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{healthy, now, valid, valid_with_observers, valid_with_tls};
 
@@ -81,4 +81,39 @@ fn a_volume_of_an_earlier_ensemble_is_named_with_the_way_to_use_it() {
     let odd = words.replace("0f-1e", "$(reboot)");
     observed.voter_mut(3).trouble = Some(odd);
     says(&three, &observed, DEGRADED, "kubectl logs demo-voter-2");
+}
+
+fn planned(change: impl FnOnce(Observed) -> Observed) -> Plan {
+    let three = valid(3);
+    plan(&three, &change(healthy(&three, 1)), now())
+}
+
+#[test]
+fn an_ensemble_rests_only_with_all_of_its_voters() {
+    let whole = planned(|observed| observed);
+    let message = &condition(&whole, READY).message;
+    assert_eq!(message, "all 3 voters serve clients and match the spec");
+    assert!(whole.rests && !planned(|observed| observed.missing(3)).rests);
+}
+
+#[test]
+fn a_ready_quorum_that_does_not_answer_is_unreachable_and_not_lost() {
+    let plan = planned(|observed| observed.silent(1).silent(2).starting(3, 5));
+    let reason = condition(&plan, QUORUM_AVAILABLE).reason;
+    assert_eq!(reason, "MembersUnreachable");
+}
+
+#[test]
+fn the_memory_limit_of_the_server_is_not_blamed_for_another_container() {
+    let plan = planned(|observed| {
+        let mut observed = observed.crashing(3);
+        let voter = observed.voter_mut(3);
+        (voter.crashing, voter.fault) = (false, Some(Fault::Memory));
+        observed
+    });
+    let message = &condition(&plan, DEGRADED).message;
+    assert!(
+        message.contains("memory limit of that container"),
+        "{message}"
+    );
 }

@@ -1,6 +1,8 @@
 //! Random migrations of a simulated ensemble. Stages change at any time, steps are lost or come late, and servers
 //! crash and lose their disks.
 
+mod tables;
+
 use std::collections::BTreeMap;
 
 use quorate_crd::condition_type;

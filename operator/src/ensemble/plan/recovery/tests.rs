@@ -227,3 +227,38 @@ fn who_asks_again_does_not_stop_the_recovery() {
 fn the_leap_is_the_one_that_servers_know() {
     assert_eq!(EPOCH_LEAP, u64::from(zk_wire::Epoch::LEAP));
 }
+
+#[test]
+fn a_silent_server_that_is_no_member_may_have_got_a_vote() {
+    let mut observed = lost();
+    observed.voter_set.as_mut().unwrap().voter_replicas = 4;
+    let said = refused(FROM_2, &observed);
+    assert!(said.contains("--abandon demo-voter-3"), "{said}");
+}
+
+#[test]
+fn a_survivor_that_has_the_new_members_is_not_restarted_again() {
+    let ensemble = asking(FROM_2);
+    let first = planned(&ensemble, &lost());
+    let mut observed = lost();
+    let config = &mut observed.voter_mut(2).report.as_mut().unwrap().config;
+    (config.version, config.voters) = (first.members.version, [2].into());
+    assert_eq!(planned(&latched(&ensemble, &first), &observed).step, None);
+}
+
+#[test]
+fn no_recovery_leaps_beyond_the_last_epoch() {
+    for (epoch, is_refused) in [(EPOCH_MAX - 1, false), (EPOCH_MAX, true)] {
+        let mut observed = lost();
+        observed.voter_mut(2).report.as_mut().unwrap().epoch = epoch.try_into().unwrap();
+        let record = planned(&asking(FROM_2), &observed).recovery.unwrap();
+        assert_eq!(record.refused.is_some(), is_refused, "{record:?}");
+    }
+}
+
+#[test]
+fn the_loss_names_no_silent_servers_where_all_answer() {
+    let plan = planned(&valid(3), &lost());
+    let message = &condition(&plan, QUORUM_AVAILABLE).message;
+    assert!(!message.contains("does not answer"), "{message}");
+}
