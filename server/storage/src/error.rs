@@ -198,4 +198,11 @@ mod tests {
         assert_eq!(said(ErrorKind::QuotaExceeded), full);
         assert_eq!(said(ErrorKind::ReadOnlyFilesystem), forbidden);
     }
+
+    #[test]
+    fn only_an_error_of_the_device_asks_for_a_new_mount() {
+        use rustix::io::Errno;
+        assert!(remedy(&Errno::IO.into()).contains("unmount"));
+        assert!(!remedy(&Errno::BADF.into()).contains("unmount"));
+    }
 }

@@ -23,6 +23,7 @@ pub fn open_snapshot(path: &Path) -> io::Result<File> {
     let file = File::open(path)?;
     match file.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Err(io::ErrorKind::NotFound.into()),
+        // #[gamma::skip(match_guard.always_false, reason = "only in a race with a purge")]
         Ok(()) if file.metadata()?.nlink() == 0 => Err(io::ErrorKind::NotFound.into()),
         // Where there are no locks, nothing shrinks.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
@@ -127,5 +128,12 @@ mod tests {
         shrinking.lock().unwrap();
         let refused = open_snapshot(&path).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn the_real_file_system_removes_large_files() {
+        let (_directory, path) = snapshot(2 * STEP);
+        crate::Fs::remove_large(&crate::StdFs, &path).unwrap();
+        assert!(!path.exists());
     }
 }

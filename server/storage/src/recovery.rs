@@ -240,6 +240,7 @@ fn held<F: Fs>(
         return Ok(zxid);
     }
     let reported = reader::last_txn(fs, path)?;
+    // #[gamma::skip(relational.lt_to_le, reason = "both are equal then")]
     Ok(reported.filter(|reported| *reported < zxid).unwrap_or(zxid))
 }
 

@@ -200,4 +200,31 @@ mod tests {
         assert_eq!(start(dir).0, z(2, 7));
         assert!(!dir.join(TAKEN).exists());
     }
+
+    #[test]
+    fn a_state_is_there_while_it_waits_or_is_taken_and_can_be_discarded() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        write(&path(dir), z(9, 3));
+        assert!(is_there(dir).unwrap());
+        discard(dir).unwrap();
+        assert!(!is_there(dir).unwrap());
+        write(&path(dir), z(9, 3));
+        take(dir).unwrap();
+        assert!(is_there(dir).unwrap());
+        fs::write(path(dir), "no directory").unwrap();
+        assert!(discard(dir).is_err());
+    }
+
+    #[test]
+    fn a_log_in_its_own_directory_counts_as_data() {
+        let [dir, log_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (dir, log_dir) = (dir.path(), log_dir.path());
+        write(&path(dir), z(9, 3));
+        take(dir).unwrap();
+        fs::create_dir(log_dir.join(SUBDIR)).unwrap();
+        fs::write(log_dir.join(SUBDIR).join("log.1"), "records").unwrap();
+        settle(dir, log_dir).unwrap();
+        assert!(!has_data(&dir.join(SUBDIR)).unwrap());
+    }
 }

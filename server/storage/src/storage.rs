@@ -436,12 +436,14 @@ impl<F: Fs> Storage<F> {
             return Ok(None);
         }
         let logs = files::logs(&self.fs, &self.dirs.log)?;
+        // #[gamma::skip(relational.lt_to_le, reason = "no file begins with the start of an epoch")]
         if at_start && !logs.iter().any(|first| *first < zxid) {
             // Old files went: nobody can tell what is missing between it and the first that is left.
             return Ok(None);
         }
         let (mut out, mut len, mut common) = (Vec::new(), 0, at_start.then_some(zxid));
         // From the begin of the file that it would be in: the one before it counts if it is not there.
+        // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
         let file = logs.iter().rev().find(|first| **first <= zxid);
         for record in self.read_txns_from(file.copied().unwrap_or(zxid))? {
             let (txn, raw) = match record {

@@ -228,6 +228,7 @@ impl Looking {
                 notification: notification.clone(),
             });
         }
+        // #[gamma::skip(logical.and_to_or, reason = "who has no vote proposes nobody, and only voters are counted")]
         if self.votes && ensemble.is_voter(self.me) {
             self.this_round.put(self.me, self.cast(self.proposal));
         }

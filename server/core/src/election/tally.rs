@@ -46,6 +46,7 @@ impl Tally {
         last.is_some_and(|last| last.agrees(&cast))
     }
 
+    // #[gamma::skip(fn_value, reason = "votes of earlier rounds agree with none of this one")]
     pub(super) fn clear(&mut self) {
         self.casts.clear();
     }

@@ -71,6 +71,7 @@ impl History {
 
     /// Whether there is a history here, and it begins after `zxid`.
     pub(crate) fn begins_after(&self, zxid: Zxid) -> bool {
+        // #[gamma::skip(relational.gt_to_ge, reason = "a learner at the first entry gets DIFF before this is asked")]
         self.first().is_some_and(|first| first > zxid)
     }
 
@@ -97,6 +98,7 @@ impl History {
         }
         let (Some(first), Some(last)) = (self.recent.front(), self.recent.back()) else {
             // Nothing but a state: only who has more of the same epoch can be synchronized by less.
+            // #[gamma::skip(relational.gt_to_ge, reason = "equality has returned before")]
             return if learner > applied && learner.counter() != 0 && applied != Zxid::ZERO {
                 SyncPlan::Trunc { keep: applied }
             } else {
@@ -117,6 +119,7 @@ impl History {
         }
         // In the range but unknown: the last transactions of a leader that nobody followed. Whatever is committed
         // and older is in the log of this learner, too, or its epoch would not have begun.
+        // #[gamma::skip(relational.lt_to_le, reason = "the learner is at no known entry")]
         let older = self.recent.partition_point(|e| e.zxid() < learner);
         let older = older.checked_sub(1).and_then(|at| self.recent.get(at));
         match older.filter(|_| cuts_epochs) {

@@ -20,6 +20,9 @@ use zk_wire::{Id, SessionId, Sid};
 pub(crate) use disk::Disk;
 use disk::{body_of, load};
 
+/// More than any scenario takes: a livelock fails its test instead of hanging.
+const STEPS_MAX: usize = 200_000;
+
 /// How a member is set where a test says nothing else.
 pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
     PeerConfig {
@@ -234,10 +237,14 @@ impl Cluster {
     pub(crate) fn run(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         self.settle();
-        while self.tick(end) {
+        for _ in 0..STEPS_MAX {
+            if !self.tick(end) {
+                self.now_ms = end;
+                return;
+            }
             self.settle();
         }
-        self.now_ms = end;
+        panic!("a deadline does not move on");
     }
 
     /// Goes to the next deadline of a member, and tells those whose it is; false when there is none up to `end`.
@@ -275,13 +282,14 @@ impl Cluster {
     }
 
     fn settle(&mut self) {
-        loop {
+        for _ in 0..STEPS_MAX {
             self.dial();
             let Some((to, input)) = self.queue.pop_front() else {
                 return;
             };
             self.give(to, input);
         }
+        panic!("the messages have no end");
     }
 
     fn give(&mut self, to: Sid, input: Input) {

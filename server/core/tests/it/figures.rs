@@ -45,3 +45,12 @@ fn clients_their_watches_and_what_they_wait_for_are_counted_where_they_are() {
     let twice = [(1, true), (2, false), (3, false)].map(|one| [one; 2]);
     assert_eq!(asked, twice.concat());
 }
+
+#[test]
+fn watches_on_data_are_listed_by_session() {
+    let mut c = crate::asks::three();
+    let (conn, _) = c.connect(1, None);
+    c.send(1, conn, 1, exists("/a", true));
+    let report = c.peer(1).watch_report();
+    assert_eq!(report.into_values().collect::<Vec<_>>(), [["/a"]]);
+}

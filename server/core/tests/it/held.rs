@@ -455,6 +455,21 @@ fn a_lead_that_nobody_can_take_is_kept() {
 }
 
 #[test]
+fn suspended_requests_outlast_several_epochs() {
+    let mut c = Cluster::new("server.1=a:2888:3888");
+    c.roll_over_at = 4;
+    c.start(1);
+    c.run(3000);
+    let (conn, _) = c.connect(1, None);
+    let writes = (1..=20).map(|xid| (xid, create(&format!("/n{xid}"), 0)));
+    c.send_all(1, conn, writes.collect::<Vec<_>>());
+    c.run(3000);
+    let all: Vec<_> = (1..=20).map(|xid| (xid, 0)).collect();
+    assert_eq!(c.headers(conn), all);
+    assert!(c.status(1).epoch.0 > 3);
+}
+
+#[test]
 fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
     let mut c = Cluster::new(THREE);
     c.roll_over_at = 8;

@@ -14,20 +14,20 @@ use crate::scripted::{
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
 
-fn sync() -> Request {
+pub(crate) fn sync() -> Request {
     Request::Sync {
         path: Some("/".to_owned()),
     }
 }
 
 /// The third of three leads the others.
-fn three() -> (Scripted, [LinkId; 2]) {
+pub(crate) fn three() -> (Scripted, [LinkId; 2]) {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(1), info(2)]);
     (s, links.try_into().unwrap())
 }
 
-fn proposals(said: &[Packet]) -> Vec<Zxid> {
+pub(crate) fn proposals(said: &[Packet]) -> Vec<Zxid> {
     let zxid = |packet: &Packet| {
         if let Packet::Proposal { zxid, .. } = packet {
             Some(*zxid)

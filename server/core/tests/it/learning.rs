@@ -15,7 +15,7 @@ use crate::scripted::{
 };
 
 /// A server that learns from the third, which has begun this epoch and has not said yet how it synchronizes it.
-fn learns(setup: Setup, epoch: u32) -> (Scripted, LinkId) {
+pub(crate) fn learns(setup: Setup, epoch: u32) -> (Scripted, LinkId) {
     let mut s = setup.start();
     s.all_follow(3);
     let link = connects(&mut s);
@@ -32,13 +32,13 @@ fn connects(s: &mut Scripted) -> LinkId {
     link
 }
 
-fn says(s: &mut Scripted, link: LinkId, packets: impl IntoIterator<Item = Packet>) {
+pub(crate) fn says(s: &mut Scripted, link: LinkId, packets: impl IntoIterator<Item = Packet>) {
     for packet in packets {
         s.give(Input::LeaderPacket { link, packet });
     }
 }
 
-fn new_leader(epoch: u32) -> Packet {
+pub(crate) fn new_leader(epoch: u32) -> Packet {
     Packet::NewLeader {
         zxid: z(epoch, 0),
         config: None,
@@ -46,7 +46,7 @@ fn new_leader(epoch: u32) -> Packet {
 }
 
 /// The transaction of a reconfiguration that adds an observer.
-fn reconfig(zxid: Zxid) -> Bytes {
+pub(crate) fn reconfig(zxid: Zxid) -> Bytes {
     let text = format!("{THREE}\nserver.4=d:2888:3888:observer\nserver.5=e:2888:3888:observer");
     let mut next = Membership::parse(&text).unwrap();
     next.version = zxid.to_wire();
@@ -193,7 +193,7 @@ fn who_lost_its_history_and_is_in_sync_with_a_leader_that_has_none_writes_that_d
 }
 
 /// A follower that serves.
-fn serves(setup: Setup) -> (Scripted, LinkId) {
+pub(crate) fn serves(setup: Setup) -> (Scripted, LinkId) {
     let (mut s, link) = learns(setup, 1);
     says(
         &mut s,

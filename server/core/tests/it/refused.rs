@@ -115,3 +115,23 @@ fn a_write_without_a_path_takes_its_place_and_other_rubbish_takes_none() {
         }
     }
 }
+
+#[test]
+fn without_the_eager_check_the_leader_refuses_a_write_by_a_transaction() {
+    let mut c = crate::asks::three();
+    let (conn, _) = c.connect(1, None);
+    let readable = zk_wire::Acl {
+        perms: zk_wire::data::perms::READ,
+        id: zk_wire::Id::new("world", "anyone"),
+    };
+    c.send(
+        1,
+        conn,
+        1,
+        crate::asks::create_with("/a", vec![readable], 0),
+    );
+    let before = c.status(1).zxid_applied;
+    c.send(1, conn, 2, create("/a/b", 0));
+    assert_eq!(c.headers(conn), [(1, 0), (2, -102)]);
+    assert_eq!(Some(c.status(1).zxid_applied), before.next());
+}

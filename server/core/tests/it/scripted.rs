@@ -16,7 +16,7 @@ use zk_wire::membership::Membership;
 use zk_wire::quorum::{LearnerInfo, Packet};
 use zk_wire::recovery::RecoverySink;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
-use zk_wire::{Epoch, Round, SessionId, Sid, Xid, Zxid};
+use zk_wire::{Epoch, Id, Round, SessionId, Sid, Xid, Zxid};
 
 use crate::cluster::plain_config;
 
@@ -113,6 +113,7 @@ impl Setup {
             disk: VecDeque::new(),
             proposed: BTreeMap::new(),
             said: Vec::new(),
+            mute: Vec::new(),
             closed: Vec::new(),
             dialed: Vec::new(),
             votes: Vec::new(),
@@ -147,6 +148,8 @@ pub(crate) struct Scripted {
     /// The last proposal that went over each connection.
     proposed: BTreeMap<LinkId, Zxid>,
     said: Vec<(LinkId, Packet)>,
+    /// Learners that answer no pings.
+    pub(crate) mute: Vec<LinkId>,
     pub(crate) closed: Vec<(LinkId, String)>,
     pub(crate) dialed: Vec<(LinkId, Sid)>,
     pub(crate) votes: Vec<Notification>,
@@ -164,6 +167,20 @@ impl Scripted {
         self.carry_out(out);
     }
 
+    /// The same; gives what it said to other servers before its disk had done anything.
+    pub(crate) fn said_at_once(&mut self, input: Input) -> Vec<Packet> {
+        let mut out = Outputs::new();
+        self.peer.handle(at(self.now_ms), input, &mut out);
+        let mut said = Vec::new();
+        for output in &out {
+            if let Output::ToLink { packet, .. } = output {
+                said.push(packet.clone());
+            }
+        }
+        self.carry_out(out);
+        said
+    }
+
     fn carry_out(&mut self, out: Outputs) {
         let mut answers = Vec::new();
         for output in out {
@@ -173,7 +190,9 @@ impl Scripted {
                     if let Packet::Proposal { zxid, .. } = &packet {
                         self.proposed.insert(link, *zxid);
                     }
-                    if let Packet::Ping { zxid } = &packet {
+                    if let Packet::Ping { zxid } = &packet
+                        && !self.mute.contains(&link)
+                    {
                         let (zxid, touched) = (*zxid, Vec::new());
                         let packet = Packet::PingReply { zxid, touched };
                         answers.push(Input::LearnerPacket { link, packet });
@@ -383,6 +402,10 @@ impl Scripted {
 
     /// A client connects to this server; its session begins when that is committed.
     pub(crate) fn client(&mut self) -> ConnId {
+        self.client_as(Vec::new())
+    }
+
+    pub(crate) fn client_as(&mut self, identities: Vec<Id>) -> ConnId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let request = ConnectRequest {
@@ -395,7 +418,7 @@ impl Scripted {
         self.give(Input::ClientConnect {
             conn,
             ip: "127.0.0.1".into(),
-            identities: Vec::new(),
+            identities,
             nonce: [7; NONCE_LEN],
             request,
         });

@@ -202,3 +202,37 @@ fn a_snapshot_may_have_any_length() {
         assert_eq!(read(&file).unwrap().last_zxid, Some(z(1, len)), "{len}");
     }
 }
+
+#[test]
+fn a_snapshot_is_synced_after_each_mebibyte() {
+    let syncs = |pieces: usize| {
+        let fs = MemFs::default();
+        let (mut storage, ..) = start(&fs, config()).unwrap();
+        let before = fs.file_syncs();
+        let body = vec![bytes::Bytes::from(vec![0; 1 << 18]); pieces];
+        storage
+            .install_snapshot(z(1, 1), body, (z(1, 1), 0))
+            .unwrap();
+        fs.file_syncs() - before
+    };
+    assert_eq!(syncs(13) - syncs(1), 3);
+}
+
+#[test]
+fn the_first_record_behind_the_watermark_may_be_torn() {
+    const PAGE: usize = 4096;
+    let fs = MemFs::default();
+    let (mut storage, ..) = start(&fs, config()).unwrap();
+    // The header of the file, and what a record adds to its transaction.
+    let fills_the_page = PAGE - 16 - 13 - txn(z(1, 1), 0).len();
+    for (n, len) in [(1, fills_the_page), (2, 1000), (3, 1000)] {
+        storage.append(z(1, n), &txn(z(1, n), len)).unwrap();
+    }
+    storage.flush().unwrap();
+    drop(storage);
+    let mut raw = fs.get(LOG);
+    raw[..16].copy_from_slice(&crate::txnlog::format::header(PAGE as u64));
+    raw[PAGE..][..512].fill(0);
+    fs.put(LOG, &raw);
+    assert_eq!(start(&fs, config()).unwrap().2, [z(1, 1)]);
+}

@@ -195,3 +195,18 @@ fn a_directory_is_surveyed_by_either_of_its_names_and_left_as_it_is() {
     }
     assert_eq!(fs::read(&log).unwrap(), cut);
 }
+
+#[test]
+fn a_replay_ends_at_its_limit() {
+    let (_directory, data) = written();
+    for (limit, last) in [(Some(z(1, 2)), z(1, 2)), (None, z(1, 3))] {
+        let replayed = crate::inspect::replay(&StdFs, &data, &data, limit, &mut History::default());
+        assert_eq!(replayed.unwrap().last, last);
+    }
+}
+
+#[test]
+fn names_of_snapshots_and_logs_have_a_zxid() {
+    let zxids = ["snapshot.100000002", "log.100000003", "myid"].map(crate::inspect::zxid_in_name);
+    assert_eq!(zxids, [Some(z(1, 2)), Some(z(1, 3)), None]);
+}

@@ -225,3 +225,23 @@ fn nothing_is_given_across_a_hole_in_the_log() {
     let behind: Vec<_> = (3..=6).map(|n| z(1, n)).collect();
     assert_eq!(asked(&mut storage, z(1, 2)), Some(behind));
 }
+
+#[test]
+fn nothing_is_given_behind_a_snapshot_of_the_start_of_an_epoch() {
+    const SNAPSHOT: &str = "/data/version-2/snapshot.200000000";
+    let (fs, other) = (MemFs::default(), MemFs::default());
+    let installed = started(&other).install_snapshot(z(2, 0), [body(&three())], (z(1, 3), 7));
+    installed.unwrap();
+    log(
+        &mut started(&fs),
+        &[z(1, 1), z(1, 2), z(1, 3), z(2, 1), z(2, 2)],
+    );
+    fs.put(SNAPSHOT, &other.get(SNAPSHOT));
+    let config = StorageConfig {
+        diff_factor: Some(9.0),
+        ..config()
+    };
+    let (mut storage, ..) = start(&fs, config).unwrap();
+    assert_eq!(asked(&mut storage, z(2, 1)), Some(vec![z(2, 2)]));
+    assert_eq!(asked(&mut storage, z(2, 0)), None);
+}

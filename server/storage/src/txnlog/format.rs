@@ -40,6 +40,7 @@ pub(crate) fn header(end: u64) -> [u8; HEADER_LEN] {
 
 /// The field at [`WATERMARK_AT`].
 pub(crate) fn watermark_field(end: u64) -> [u8; 8] {
+    // #[gamma::skip(arith.sub_to_div, reason = "no log has 16 TB")]
     let pages = u32::try_from(end / PAGE_LEN).unwrap_or(u32::MAX - 1);
     let number = u64::from(pages + 1);
     (number << 32 | number).to_be_bytes()
@@ -126,6 +127,7 @@ pub(crate) fn follows(last: Zxid, next: Zxid) -> bool {
     if next.epoch() == last.epoch() {
         last.next() == Some(next)
     } else {
+        // #[gamma::skip(relational.gt_to_ge, reason = "the epochs differ here")]
         next.epoch() > last.epoch() && next.counter() == 1
     }
 }

@@ -68,6 +68,7 @@ impl<F: Fs> LogChain<F> {
     /// `names` are all log files of the directory, ascending.
     pub(crate) fn new(fs: &F, dir: PathBuf, names: &[Zxid], base: Zxid) -> Self {
         // The file that may hold `base` + 1, and all behind it.
+        // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
         let before = names.partition_point(|n| n.as_u64() <= base.as_u64().saturating_add(1));
         let mut todo: Vec<_> = names
             .iter()
@@ -150,6 +151,7 @@ impl<F: Fs> LogChain<F> {
                 Err(damage) if damage.is_content() => {
                     let (last, base) = (self.last, self.base);
                     // Nothing behind the base is between, not even the end of an epoch.
+                    // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
                     let is_below =
                         |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
                     if !self.anchored || !open.reader.skip_damage(is_below)? {
@@ -225,6 +227,7 @@ impl<F: Fs> LogChain<F> {
             let why = format!("{zxid} cannot follow {}", self.last());
             return Err(StorageError::corrupt(&file, offset, why));
         }
+        // #[gamma::skip(relational.le_to_lt, reason = "only a repeated record that the snapshot covers")]
         if self.last.is_some_and(|last| zxid <= last) {
             let why = format!("{zxid} follows {}", self.last());
             return Err(StorageError::corrupt(&file, offset, why));

@@ -73,6 +73,8 @@ fn a_quorum_waits_for_a_better_vote_and_all_voters_do_not() {
         Mono::from_ms(200),
         "the first message is sent again before the wait ends"
     );
+    let early = Mono::from_ms(100);
+    assert_eq!(b.looking.tick(&b.ensemble, early, &mut b.out), None);
     let now = Mono::from_ms(210);
     let elected = b.looking.tick(&b.ensemble, now, &mut b.out);
     assert_eq!(Bench::leader(elected), Some(1));

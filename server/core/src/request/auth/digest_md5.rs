@@ -538,4 +538,11 @@ mod tests {
             assert_eq!(answered.is_ok(), fits, "{user} {nonce}");
         }
     }
+
+    #[test]
+    fn a_backslash_escapes_the_next_byte_of_a_quoted_value() {
+        let fields = parse(br#"a="x\"y\\",b=z"#).unwrap();
+        assert_eq!(fields["a"], br#"x"y\"#);
+        assert_eq!(fields["b"], b"z");
+    }
 }

@@ -128,6 +128,7 @@ mod tests {
         // 2 and 4 may have gone on without 3, if 1 or 5 had heard of the config that lets them.
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6)], false);
+        check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (5, 5)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6), (5, 5)], true);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (4, 8)], true);
         // Where enough others are in sync, nobody asks the joining voter.

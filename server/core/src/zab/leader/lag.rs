@@ -189,6 +189,7 @@ fn distance(from: Zxid, to: Zxid) -> u64 {
     } else {
         0
     };
+    // #[gamma::skip(relational.ge_to_gt, reason = "the difference is 0 then")]
     if from >= to {
         return 0;
     }

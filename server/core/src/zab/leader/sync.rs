@@ -87,6 +87,7 @@ impl Leading {
         let last = from_disk.last().map_or(common, Entry::zxid);
         let whole = first.is_some_and(|first| {
             // What memory forgot since the log was read is in neither.
+            // #[gamma::skip(relational.gt_to_ge, reason = "nothing of an epoch comes before its counter 1")]
             let begins = first.epoch() > last.epoch() && first.counter() == 1;
             last != Zxid::ZERO && (begins || last.next() == Some(first))
         });

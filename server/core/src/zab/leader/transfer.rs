@@ -284,6 +284,7 @@ impl Leading {
             }
         }
         out.push(Output::Event(PeerEvent::Transferred { to }));
+        // #[gamma::skip(relational.ne_to_eq, reason = "for a known mistake, which the simulator tests")]
         if to != self.me && local.cfg.bugs.leads_after_transfer() {
             return Ok(());
         }

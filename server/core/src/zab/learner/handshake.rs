@@ -132,6 +132,7 @@ impl Learner {
                     incoming: Incoming::default(),
                 };
             }
+            // #[gamma::skip(match_guard.always_false, reason = "for a known mistake, which the simulator tests")]
             Packet::Trunc(_) if local.cfg.bugs.skip_trunc() => {
                 self.stage = Stage::Syncing {
                     epoch,
@@ -259,6 +260,7 @@ impl Learner {
                 self.log_proposal(entry, local, out)?;
             }
         }
+        // #[gamma::skip(relational.ne_to_eq, reason = "for a known mistake, which the simulator tests")]
         let hasty =
             bugs.lost_history_acked_too_early() && local.worth.history_state != HistoryState::Whole;
         // With this on disk, and no election before it is, the server has what its leader has.
@@ -268,6 +270,7 @@ impl Learner {
             return Ok(());
         }
         let mut after = Some(ack);
+        // #[gamma::skip(logical.or_to_and, reason = "for a known mistake, which the simulator tests")]
         if hasty || bugs.zk4646_new_leader_acked_too_early() {
             self.durable(ack, out);
             after = None;

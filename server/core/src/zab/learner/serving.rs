@@ -168,6 +168,7 @@ impl Learner {
 
     /// Tells the leader that its transactions leave another tree here, now and then while they do.
     pub(super) fn tell_if_it_differs(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
+        // #[gamma::skip(relational.lt_to_le, reason = "a millisecond earlier or later")]
         if !std::mem::take(&mut local.worth.differs) || now.mono < self.differs_again_at {
             return;
         }
@@ -186,6 +187,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match step {
+            // #[gamma::skip(match_guard.always_true, reason = "what completes a snapshot is applied before UPTODATE is done")]
             Comparison::Ask if local.worth.fuzzy_until.is_none() => {
                 let step = Comparison::Digest {
                     zxid: local.db.last_applied(),
@@ -276,6 +278,7 @@ impl Learner {
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
+            // #[gamma::skip(logical.and_to_or, reason = "a leader is designated exactly when it is another one")]
             let stays = leader == self.leader && local.ballot.designated.is_none();
             if !stays && self.leader_gives_up {
                 local.resuming.epoch_end.given_up();

@@ -275,3 +275,18 @@ fn random_subtrees_come_back_and_nothing_else_changes() {
         }
     }
 }
+
+#[test]
+fn a_node_with_a_time_to_live_is_not_restored_where_there_are_none() {
+    let mut b = superuser();
+    let node = TxnBody::Create(zk_wire::txn::CreateTxn {
+        path: "/a".into(),
+        data: None,
+        acl: None,
+        kind: zk_wire::txn::CreateKind::Ttl(5000),
+        parent_cversion: 1,
+        create2: false,
+    });
+    b.cfg.kinds.extended_types = false;
+    check(&mut b, request(TxnBody::Multi(vec![node])), -6);
+}

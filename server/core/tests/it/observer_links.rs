@@ -1,0 +1,170 @@
+//! A follower with observers whose every word the test says.
+
+use bytes::Bytes;
+use zk_core::LinkId;
+use zk_wire::client::OpCode;
+use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, Packet, Transfer};
+use zk_wire::{SessionId, Xid, Zxid};
+
+use crate::asks::THREE;
+use crate::learning::{says, serves};
+use crate::scripted::{Scripted, Setup, TICK_MS, info, older, z};
+use crate::stray_packets::{BEAT, proposal};
+
+const SESSION: SessionId = SessionId(77);
+
+fn setup(sid: i64, observer_masters: bool) -> Setup {
+    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer\nserver.5=e:2888:3888:observer");
+    let mut setup = Setup::new(sid, &observed);
+    setup.config.observer_masters = observer_masters;
+    setup
+}
+
+/// An observer connects, and says what it has.
+fn joins(s: &mut Scripted, info: LearnerInfo, last: Zxid) -> LinkId {
+    let link = s.connects();
+    s.hears(link, Packet::ObserverInfo(info));
+    s.has(link, last);
+    link
+}
+
+fn is_served(s: &mut Scripted, info: LearnerInfo) -> LinkId {
+    let link = joins(s, info, Zxid::ZERO);
+    s.serve(&[link]);
+    s.said_to(link);
+    link
+}
+
+#[test]
+fn only_a_follower_that_is_set_to_do_so_serves_observers() {
+    for (sid, observer_masters, does) in [(1, true, true), (1, false, false), (4, true, false)] {
+        let (mut s, _) = serves(setup(sid, observer_masters));
+        let link = joins(&mut s, info(5), Zxid::ZERO);
+        assert_eq!(
+            !s.said_to(link).is_empty(),
+            does,
+            "{sid} {observer_masters}"
+        );
+    }
+}
+
+#[test]
+fn an_observer_that_has_more_waits_until_the_follower_has_it_too() {
+    let (mut s, leader) = serves(setup(1, true));
+    let commit = |s: &mut Scripted, zxid| says(s, leader, [proposal(zxid), Packet::Commit(zxid)]);
+    commit(&mut s, z(1, 1));
+    let link = joins(&mut s, info(4), z(1, 2));
+    assert!(matches!(s.said_to(link)[..], [Packet::LeaderInfo(_)]));
+    commit(&mut s, z(1, 2));
+    assert!(matches!(s.said_to(link).first(), Some(Packet::Diff(_))));
+    let synced = |s: &Scripted| s.peer.status().learners[0].synced;
+    assert!(!synced(&s));
+    s.serve(&[link]);
+    assert!(synced(&s));
+    s.hears(link, Packet::Ack(z(1, 2)));
+    assert!(s.has_closed(link), "observers acknowledge no transactions");
+}
+
+#[test]
+fn the_sessions_of_observers_are_kept_alive_at_the_leader() {
+    let (mut s, leader) = serves(setup(1, true));
+    let link = is_served(&mut s, info(4));
+    let zxid = z(1, 0);
+    let alive = Packet::PingReply {
+        zxid,
+        touched: vec![(SESSION, 4000)],
+    };
+    s.hears(link, alive.clone());
+    says(&mut s, leader, [Packet::Ping { zxid }]);
+    assert_eq!(s.said_to(leader), [alive]);
+}
+
+#[test]
+fn only_observers_that_know_them_get_heartbeats_and_comparisons() {
+    let mut setup = setup(1, true);
+    setup.config.heartbeat_timeout_ms = 1000;
+    let (mut s, leader) = serves(setup);
+    let ours = LearnerInfo {
+        heartbeats: true,
+        ..info(4)
+    };
+    let [ours, other] = [ours, older(5)].map(|info| is_served(&mut s, info));
+    let ask = Packet::Comparison(Comparison::Ask);
+    says(&mut s, leader, [ask.clone(), Packet::Heartbeat(BEAT)]);
+    s.run(500);
+    let said = s.said_to(ours);
+    assert!(said.contains(&ask), "{said:?}");
+    assert!(said.iter().any(|p| matches!(p, Packet::Heartbeat(_))));
+    assert_eq!(s.said_to(other), []);
+}
+
+#[test]
+fn an_observer_hears_that_a_session_has_left_it_and_may_still_close_it() {
+    let (mut s, leader) = serves(setup(1, true));
+    let [old, new] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
+    let (session, timeout_ms, valid) = (SESSION, 4000, true);
+    for link in [old, new] {
+        s.hears(
+            link,
+            Packet::Revalidate {
+                session,
+                timeout_ms,
+            },
+        );
+        says(&mut s, leader, [Packet::Revalidated { session, valid }]);
+    }
+    let moved = Packet::Transfer(Transfer::Moved(session));
+    assert_eq!(s.said_to(old).last(), Some(&moved));
+    s.said_to(leader);
+    for (op, is_forwarded) in [(OpCode::Delete, false), (OpCode::CloseSession, true)] {
+        let request = Packet::Request(ForwardedRequest {
+            session,
+            xid: Xid(1),
+            op: op.to_wire(),
+            body: Bytes::new(),
+            auth: Vec::new(),
+        });
+        s.hears(old, request.clone());
+        assert_eq!(s.said_to(leader).contains(&request), is_forwarded, "{op:?}");
+    }
+}
+
+#[test]
+fn an_observer_is_served_until_it_or_the_leader_is_gone() {
+    let (mut s, leader) = serves(setup(1, true));
+    let [stays, goes] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
+    s.breaks(goes);
+    assert_eq!(s.peer.status().learners.len(), 1);
+    for _ in 0..40 {
+        s.run(TICK_MS / 2);
+        says(&mut s, leader, [Packet::Ping { zxid: z(1, 0) }]);
+    }
+    assert!(!s.has_closed(stays), "it answers the pings");
+    s.breaks(leader);
+    assert!(s.has_closed(stays));
+}
+
+#[test]
+fn only_observers_that_serve_and_know_of_it_hear_of_a_session_at_another_one() {
+    let (mut s, leader) = serves(setup(1, true));
+    let links = [info(4), older(5), info(6)].map(|info| is_served(&mut s, info));
+    let joining = joins(&mut s, info(7), Zxid::ZERO);
+    let (session, timeout_ms, valid) = (SESSION, 4000, true);
+    for link in [links[2], links[0]] {
+        for link in links {
+            s.said_to(link);
+        }
+        s.hears(
+            link,
+            Packet::Revalidate {
+                session,
+                timeout_ms,
+            },
+        );
+        says(&mut s, leader, [Packet::Revalidated { session, valid }]);
+    }
+    let moved = Packet::Transfer(Transfer::Moved(session));
+    let heard =
+        [links[0], links[1], links[2], joining].map(|link| s.said_to(link).contains(&moved));
+    assert_eq!(heard, [false, false, true, false]);
+}

@@ -1,0 +1,256 @@
+//! Which promises, acknowledgements and heartbeats a leader counts.
+
+use zk_wire::client::Request;
+use zk_wire::client::request::ReconfigRequest;
+use zk_wire::election::ServerState;
+use zk_wire::quorum::{Heartbeat, LearnerInfo, Packet};
+use zk_wire::txn::TxnBody;
+use zk_wire::{Epoch, Id, Sid, Zxid};
+
+use crate::asks::{THREE, create};
+use crate::leading::{proposals, sync, three};
+use crate::scripted::{SYNC_LIMIT, Scripted, Setup, TICK_MS, info, older, z};
+
+const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
+
+fn fifth_of_five() -> Scripted {
+    let members = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
+    Setup::new(5, &members).start()
+}
+
+fn promised(sid: i64, epoch: u32) -> LearnerInfo {
+    LearnerInfo {
+        accepted_epoch: Epoch(epoch),
+        ..info(sid)
+    }
+}
+
+fn with_heartbeats(sid: i64) -> LearnerInfo {
+    LearnerInfo {
+        heartbeats: true,
+        ..info(sid)
+    }
+}
+
+#[test]
+fn the_new_epoch_waits_for_a_quorum_and_is_above_all_of_its_promises() {
+    let mut s = fifth_of_five();
+    s.all_agree();
+    let [one, two] = [(); 2].map(|()| s.connects());
+    s.hears(one, Packet::FollowerInfo(promised(1, 3)));
+    assert_eq!(s.said_to(one), []);
+    s.hears(two, Packet::FollowerInfo(promised(2, 7)));
+    assert_eq!(s.said_to(one), [Packet::LeaderInfo(Epoch(8))]);
+}
+
+#[test]
+fn only_a_voter_with_a_later_promise_ends_the_epoch() {
+    for (info, leads) in [
+        (promised(1, 1), true),
+        (promised(7, 2), true),
+        (promised(1, 2), false),
+    ] {
+        let mut s = Setup::new(3, THREE).start();
+        s.leads(&[crate::scripted::info(2)]);
+        for _ in 0..3 {
+            let link = s.connects();
+            s.hears(link, Packet::FollowerInfo(info.clone()));
+            s.breaks(link);
+            s.run(TICK_MS);
+        }
+        let state = s.peer.status().state;
+        assert_eq!(state == ServerState::Leading, leads, "{info:?}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_does_not_count_after_its_voter_has_come_back_without_the_proposal() {
+    let mut s = fifth_of_five();
+    let links = s.leads(&[info(1), info(2), info(3)]);
+    s.client();
+    s.ack(&links[..1]);
+    s.breaks(links[0]);
+    let again = s.joined(&[promised(1, 1)], Zxid::ZERO);
+    s.ack(&links[1..2]);
+    assert!(
+        s.peer.status().zxid_applied < z(1, 1),
+        "two of five have it"
+    );
+    s.serve(&again);
+    s.ack(&again);
+    assert_eq!(s.peer.status().zxid_applied, z(1, 1));
+}
+
+#[test]
+fn uncommitted_proposals_go_to_a_joining_follower_and_not_to_an_observer() {
+    let mut s = Setup::new(3, &format!("{THREE}\nserver.4=d:2888:3888:observer")).start();
+    s.leads(&[info(2)]);
+    s.client();
+    let follower = s.joined(&[info(1)], Zxid::ZERO)[0];
+    assert_eq!(proposals(&s.said_to(follower)), [z(1, 1)]);
+    s.events.clear();
+    let observer = s.connects();
+    s.hears(observer, Packet::ObserverInfo(info(4)));
+    s.has(observer, Zxid::ZERO);
+    let said = s.said_to(observer);
+    assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
+    assert_eq!(proposals(&said), []);
+    assert_eq!(s.reported("SyncsUnderWay"), 1);
+}
+
+#[test]
+fn an_acknowledgement_stands_for_all_proposals_before_it() {
+    let (mut s, links) = three();
+    s.client();
+    s.client();
+    s.ack(&links);
+    s.run(3 * SYNC_MS);
+    assert_eq!(s.closed, []);
+    assert_eq!(s.peer.status().txns_in_memory, 2);
+}
+
+#[test]
+fn only_a_proposal_from_after_a_sync_shows_that_the_quorum_still_follows() {
+    let (mut s, links) = three();
+    let (writer, reader) = (s.client(), s.client());
+    s.ack(&links);
+    s.asks(writer, 1, create("/before", 0));
+    s.now_ms += SYNC_MS - 1;
+    s.asks(reader, 1, sync());
+    s.ack(&links);
+    assert_eq!(
+        (s.answers(writer), s.answers(reader)),
+        (vec![(1, 0)], vec![])
+    );
+    s.asks(writer, 2, create("/after", 0));
+    s.ack(&links);
+    assert_eq!(s.answers(reader), [(1, 0)]);
+}
+
+#[test]
+fn a_heartbeat_from_after_a_sync_shows_that_its_follower_still_follows() {
+    let (mut s, links) = three();
+    let client = s.client();
+    s.ack(&links);
+    s.now_ms += SYNC_MS - 1;
+    s.asks(client, 1, sync());
+    for (stamp, answers) in [(s.now_ms - 1, 0), (s.now_ms, 1)] {
+        let beat = Heartbeat {
+            stamp,
+            interval_ms: 100,
+            timeout_ms: 2000,
+        };
+        s.hears(links[0], Packet::Heartbeat(beat));
+        assert_eq!(s.answers(client).len(), answers);
+    }
+}
+
+#[test]
+fn heartbeats_are_used_only_where_both_sides_have_them() {
+    let beats = |said: Vec<Packet>| said.iter().any(|p| matches!(p, Packet::Heartbeat(_)));
+    for timeout_ms in [0, 1000] {
+        let mut setup = Setup::new(3, THREE);
+        setup.config.heartbeat_timeout_ms = timeout_ms;
+        let mut s = setup.start();
+        let links = s.leads(&[with_heartbeats(1), info(2)]);
+        assert_eq!(beats(s.said_to(links[0])), timeout_ms > 0);
+        assert!(!beats(s.said_to(links[1])));
+    }
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[with_heartbeats(1)]);
+    let client = s.client();
+    s.ack(&links);
+    s.asks(client, 1, sync());
+    assert_eq!(s.answers(client), [(1, 0)], "syncLimit counts alone");
+}
+
+#[test]
+fn the_log_is_not_read_for_a_learner_whose_history_is_of_no_use() {
+    let mut setup = Setup::new(3, THREE);
+    setup.log = vec![z(1, 1), z(2, 1)];
+    let mut s = setup.start();
+    s.leads(&[info(2)]);
+    let link = s.joined(&[older(1)], z(1, 9))[0];
+    assert!(s.asked_of_disk().is_none());
+    assert!(s.said_to(link).iter().any(|p| matches!(p, Packet::Snap(_))));
+}
+
+#[test]
+fn a_restore_is_an_unknown_operation_for_all_but_super() {
+    for (identities, is_proposed) in [(vec![], false), (vec![Id::new("super", "")], true)] {
+        let (mut s, links) = three();
+        let client = s.client_as(identities);
+        s.ack(&links);
+        s.said_to(links[0]);
+        s.asks(client, 1, Request::Restore(TxnBody::Multi(Vec::new())));
+        assert_eq!(!proposals(&s.said_to(links[0])).is_empty(), is_proposed);
+    }
+}
+
+#[test]
+fn an_observer_that_answers_no_pings_lags_by_what_is_committed() {
+    let mut s = Setup::new(3, &format!("{THREE}\nserver.4=d:2888:3888:observer")).start();
+    let links = s.leads(&[info(2)]);
+    s.client();
+    s.ack(&links);
+    s.client();
+    let observer = s.connects();
+    s.hears(observer, Packet::ObserverInfo(info(4)));
+    s.has(observer, z(1, 1));
+    s.serve(&[observer]);
+    s.mute.push(observer);
+    s.client();
+    s.ack(&links);
+    s.client();
+    s.run(TICK_MS + 1);
+    let learners = s.peer.status().learners;
+    let lag = learners.iter().find(|learner| learner.observer).unwrap();
+    assert_eq!(lag.lag_txns, 2, "the second and the third");
+}
+
+#[test]
+fn a_leader_that_is_removed_names_a_successor_that_has_more_than_the_reconfiguration() {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
+    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
+    setup.config.auth.skip_acl = true;
+    let mut s = setup.start();
+    let links = s.leads(&[info(1), info(2)]);
+    let client = s.client();
+    s.ack(&links);
+    let removes = ReconfigRequest {
+        leaving: Some("3".to_owned()),
+        from_config: -1,
+        ..ReconfigRequest::default()
+    };
+    s.asks(client, 1, Request::Reconfig(removes));
+    s.client();
+    s.hears(links[0], Packet::Ack(z(1, 2)));
+    s.hears(links[1], Packet::Ack(z(1, 3)));
+    let (zxid, leader) = (z(1, 2), Sid(2));
+    assert!(
+        s.said_to(links[0])
+            .contains(&Packet::CommitAndActivate { zxid, leader })
+    );
+}
+
+#[test]
+fn a_voter_in_its_handshake_keeps_no_quorum() {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[info(2)]);
+    s.joined(&[info(1)], Zxid::ZERO);
+    s.breaks(links[0]);
+    s.run(2 * TICK_MS);
+    assert_ne!(s.peer.status().state, ServerState::Leading);
+}
+
+#[test]
+fn heartbeats_keep_their_interval_however_often_the_leader_looks_at_the_time() {
+    let mut setup = Setup::new(3, THREE);
+    setup.config.heartbeat_timeout_ms = 1000;
+    let mut s = setup.start();
+    let links = s.leads(&[with_heartbeats(1)]);
+    s.give(zk_core::Input::Tick);
+    s.said_to(links[0]);
+    s.give(zk_core::Input::Tick);
+    assert_eq!(s.said_to(links[0]), []);
+}

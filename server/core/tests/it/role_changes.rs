@@ -1,0 +1,102 @@
+//! What a learner does when a reconfiguration changes its role or its leader.
+
+use zk_core::{Input, LinkId};
+use zk_wire::membership::Membership;
+use zk_wire::quorum::{Packet, Transfer};
+use zk_wire::txn::TxnBody;
+use zk_wire::{Epoch, Sid, Zxid};
+
+use crate::asks::{THREE, exists};
+use crate::learning::{new_leader, says, serves};
+use crate::scripted::{Scripted, Setup, TICK_MS, entry, z};
+
+const OBSERVER: &str = "server.4=d:2888:3888:observer";
+const VOTER: &str = "server.4=d:2888:3888";
+
+fn fourth() -> Setup {
+    Setup::new(4, &format!("{THREE}\n{OBSERVER}"))
+}
+
+/// A reconfiguration to the three voters and these lines.
+fn activate(zxid: Zxid, lines: &str, leader: i64) -> Packet {
+    let mut next = Membership::parse(&format!("{THREE}\n{lines}")).unwrap();
+    next.version = zxid.to_wire();
+    let body = TxnBody::SetData {
+        path: "/zookeeper/config".into(),
+        data: Some(next.to_text().into()),
+        version: 1,
+        reconfig: true,
+    };
+    let (leader, txn) = (Sid(leader), entry(zxid, body).raw);
+    Packet::InformAndActivate { zxid, leader, txn }
+}
+
+/// The server that it dialed last synchronizes it in this epoch.
+fn synchronized(s: &mut Scripted, epoch: u32) -> LinkId {
+    let (link, _) = *s.dialed.last().unwrap();
+    s.give(Input::LeaderConnected { link });
+    let diff = Packet::Diff(s.peer.status().zxid_logged);
+    says(
+        s,
+        link,
+        [
+            Packet::LeaderInfo(Epoch(epoch)),
+            diff,
+            new_leader(epoch),
+            Packet::UpToDate,
+        ],
+    );
+    assert!(s.peer.status().serving);
+    link
+}
+
+/// An observer with a client whose session has begun.
+fn with_client(setup: Setup) -> (Scripted, LinkId, zk_core::ConnId) {
+    let (mut s, link) = serves(setup);
+    let client = s.client();
+    let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
+        panic!("the leader is asked for a session");
+    };
+    let zxid = z(1, 1);
+    let mut txn = entry(zxid, TxnBody::CreateSession { timeout_ms: 20_000 }).txn;
+    txn.header.session = begins.session;
+    let txn = txn.encode();
+    says(&mut s, link, [Packet::Inform { zxid, txn }]);
+    s.answers(client);
+    (s, link, client)
+}
+
+#[test]
+fn a_new_role_waits_for_writes_under_way_only_once_and_only_where_clients_are_suspended() {
+    for (time_max_ms, changes, waits) in [(10_000, 1, true), (0, 1, false), (10_000, 2, false)] {
+        let mut setup = fourth();
+        setup.config.hold.time_max_ms = time_max_ms;
+        let (mut s, link, client) = with_client(setup);
+        s.asks(client, 1, crate::asks::create("/a", 0));
+        let both = [activate(z(1, 2), VOTER, 3), activate(z(1, 3), OBSERVER, 3)];
+        says(&mut s, link, both.into_iter().take(changes));
+        assert_eq!(!s.has_closed(link), waits, "{time_max_ms} {changes}");
+    }
+}
+
+/// Without that word the old leader may have gone on for a while, and the client may have been elsewhere.
+#[test]
+fn a_silent_client_goes_on_under_the_successor_only_if_the_leader_said_that_it_gives_up() {
+    for gives_up in [true, false] {
+        let (mut s, link, client) = with_client(fourth());
+        for _ in 0..21 {
+            s.run(TICK_MS / 2);
+            says(&mut s, link, [Packet::Ping { zxid: z(1, 1) }]);
+        }
+        says(
+            &mut s,
+            link,
+            gives_up.then_some(Packet::Transfer(Transfer::GivesUp)),
+        );
+        let more = format!("{OBSERVER}\nserver.5=e:2888:3888:observer");
+        says(&mut s, link, [activate(z(1, 2), &more, 2)]);
+        synchronized(&mut s, 2);
+        s.asks(client, 1, exists("/", false));
+        assert_eq!(!s.answers(client).is_empty(), gives_up);
+    }
+}

@@ -1,0 +1,243 @@
+//! What a learner does with packets that are not for its role, come twice, or leave a gap.
+
+use zk_core::{HistoryState, Input, LinkId};
+use zk_wire::client::Request;
+use zk_wire::election::ServerState;
+use zk_wire::quorum::{Heartbeat, Packet, Transfer};
+use zk_wire::txn::TxnBody;
+use zk_wire::{Epoch, Sid, Xid, Zxid};
+
+use crate::asks::{THREE, create};
+use crate::learning::{learns, new_leader, reconfig, says, serves};
+use crate::scripted::{Scripted, Setup, entry, no_change, z};
+
+pub(crate) const BEAT: Heartbeat = Heartbeat {
+    stamp: 7,
+    interval_ms: 100,
+    timeout_ms: 1000,
+};
+
+fn follower() -> (Scripted, LinkId) {
+    serves(Setup::new(1, THREE))
+}
+
+fn observer() -> (Scripted, LinkId) {
+    serves(Setup::new(
+        4,
+        &format!("{THREE}\nserver.4=d:2888:3888:observer"),
+    ))
+}
+
+pub(crate) fn proposal(zxid: Zxid) -> Packet {
+    let txn = no_change(zxid).raw;
+    Packet::Proposal { zxid, txn }
+}
+
+#[test]
+fn packets_for_the_other_role_are_ignored() {
+    let (zxid, leader) = (z(1, 1), Sid(3));
+    let txn = reconfig(zxid);
+    let inform = Packet::Inform {
+        zxid,
+        txn: txn.clone(),
+    };
+    let cases = [
+        (follower(), inform),
+        (follower(), Packet::InformAndActivate { zxid, leader, txn }),
+        (observer(), proposal(zxid)),
+        (observer(), Packet::Commit(zxid)),
+        (observer(), Packet::CommitAndActivate { zxid, leader }),
+        (follower(), Packet::Transfer(Transfer::Follow(Sid(9)))),
+    ];
+    for ((mut s, link), packet) in cases {
+        says(&mut s, link, [packet.clone()]);
+        let status = s.peer.status();
+        assert!(status.serving && status.zxid_logged < zxid, "{packet:?}");
+    }
+}
+
+#[test]
+fn a_gap_or_a_commit_out_of_order_ends_the_connection() {
+    for packets in [
+        vec![proposal(z(1, 1)), proposal(z(1, 3))],
+        vec![
+            proposal(z(1, 1)),
+            proposal(z(1, 2)),
+            Packet::Commit(z(1, 2)),
+        ],
+    ] {
+        let (mut s, link) = follower();
+        says(&mut s, link, packets);
+        let status = s.peer.status();
+        assert_eq!(status.state, ServerState::Looking);
+        assert!(status.zxid_logged < z(1, 3));
+    }
+}
+
+#[test]
+fn a_commit_that_comes_twice_changes_nothing() {
+    let (first, second) = (z(1, 1), z(1, 2));
+    let (mut s, link) = follower();
+    let commit = Packet::Commit(first);
+    says(
+        &mut s,
+        link,
+        [proposal(first), commit.clone(), commit.clone()],
+    );
+    assert!(s.peer.status().serving);
+    assert_eq!(s.said_to(link), [Packet::Ack(first)]);
+
+    let mut setup = Setup::new(1, THREE);
+    setup.log = vec![first];
+    let (mut s, link) = learns(setup, 2);
+    let diff = [
+        Packet::Diff(second),
+        proposal(first),
+        commit,
+        proposal(second),
+        Packet::Commit(second),
+    ];
+    says(&mut s, link, diff);
+    says(&mut s, link, [new_leader(2), Packet::UpToDate]);
+    let status = s.peer.status();
+    assert_eq!((status.serving, status.zxid_logged), (true, second));
+}
+
+#[test]
+fn the_leadership_is_accepted_only_by_a_voter_that_has_all_and_nothing_uncommitted() {
+    let (begin, first) = (z(1, 0), z(1, 1));
+    let cases = [
+        (follower(), None, begin, Transfer::Accepted),
+        (follower(), None, first, Transfer::Refused),
+        (follower(), Some(proposal(first)), first, Transfer::Refused),
+        (observer(), None, begin, Transfer::Refused),
+    ];
+    for ((mut s, link), before, offered, answer) in cases {
+        says(&mut s, link, before);
+        says(&mut s, link, [Packet::Transfer(Transfer::Offer(offered))]);
+        assert_eq!(s.said_to(link).last(), Some(&Packet::Transfer(answer)));
+    }
+}
+
+#[test]
+fn a_new_epoch_of_the_same_leader_is_no_leadership_transfer() {
+    for (leader, cause) in [(3, "RollOver"), (2, "Transfer")] {
+        let (mut s, link) = follower();
+        s.events.clear();
+        says(
+            &mut s,
+            link,
+            [Packet::Transfer(Transfer::Follow(Sid(leader)))],
+        );
+        let (link, _) = *s.dialed.last().unwrap();
+        s.give(Input::LeaderConnected { link });
+        let next = [
+            Packet::LeaderInfo(Epoch(2)),
+            Packet::Diff(Zxid::ZERO),
+            new_leader(2),
+            Packet::UpToDate,
+        ];
+        says(&mut s, link, next);
+        let events = format!("{:?}", s.events);
+        assert!(events.contains(&format!("cause: {cause}")), "{events}");
+    }
+}
+
+#[test]
+fn an_epoch_that_was_promised_before_gets_no_second_promise() {
+    let mut setup = Setup::new(1, THREE);
+    setup.log = vec![z(1, 1)];
+    let (mut s, link) = learns(setup, 1);
+    let again = Packet::AckEpoch {
+        last_zxid: z(1, 1),
+        current_epoch: None,
+    };
+    assert_eq!(s.said_to(link).last(), Some(&again));
+}
+
+#[test]
+fn a_damaged_server_takes_no_diff() {
+    let mut setup = Setup::new(1, THREE);
+    setup.history_state = HistoryState::Damaged;
+    let (mut s, link) = learns(setup, 1);
+    says(&mut s, link, [Packet::Diff(Zxid::ZERO)]);
+    assert!(s.has_closed(link));
+}
+
+#[test]
+fn newleader_is_not_acknowledged_before_the_disk_has_the_history() {
+    for history_state in [HistoryState::Lost, HistoryState::Whole] {
+        let mut setup = Setup::new(1, THREE);
+        setup.history_state = history_state;
+        let (mut s, link) = learns(setup, 1);
+        says(&mut s, link, [Packet::Diff(Zxid::ZERO)]);
+        let packet = new_leader(1);
+        assert_eq!(s.said_at_once(Input::LeaderPacket { link, packet }), []);
+        assert_eq!(s.said_to(link).last(), Some(&Packet::Ack(z(1, 0))));
+    }
+}
+
+#[test]
+fn heartbeats_are_answered_and_missed_from_newleader_on() {
+    let setup = || {
+        let mut setup = Setup::new(1, THREE);
+        setup.config.heartbeat_timeout_ms = 1000;
+        setup
+    };
+    let (mut s, link) = serves(setup());
+    says(&mut s, link, [Packet::Heartbeat(BEAT)]);
+    let said = s.said_to(link);
+    assert!(matches!(said[..], [Packet::Heartbeat(beat)] if beat.stamp == BEAT.stamp));
+
+    let (mut s, link) = learns(setup(), 1);
+    let packets = [
+        Packet::Diff(Zxid::ZERO),
+        new_leader(1),
+        Packet::Heartbeat(BEAT),
+        Packet::UpToDate,
+    ];
+    says(&mut s, link, packets);
+    s.run(1500);
+    assert!(s.has_closed(link));
+}
+
+#[test]
+fn a_request_is_not_answered_by_another_transaction_of_its_session() {
+    for (request, other_xid) in [(create("/a", 0), 9), (Request::CloseSession, 1)] {
+        let (mut s, link) = follower();
+        let client = s.client();
+        let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
+            panic!("the leader is asked for a session");
+        };
+        let commit = |s: &mut Scripted, zxid, xid, body| {
+            let mut txn = entry(zxid, body).txn;
+            (txn.header.session, txn.header.xid) = (begins.session, Xid(xid));
+            let txn = txn.encode();
+            says(
+                s,
+                link,
+                [Packet::Proposal { zxid, txn }, Packet::Commit(zxid)],
+            );
+        };
+        commit(
+            &mut s,
+            z(1, 1),
+            0,
+            TxnBody::CreateSession { timeout_ms: 20_000 },
+        );
+        s.answers(client);
+        s.asks(client, 1, request);
+        commit(&mut s, z(1, 2), other_xid, TxnBody::Error { code: -101 });
+        assert_eq!(s.answers(client), []);
+    }
+}
+
+#[test]
+fn the_vote_of_a_leader_that_is_slow_to_synchronize_is_waited_for() {
+    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    s.run(crate::scripted::INIT_LIMIT * crate::scripted::TICK_MS);
+    assert!(s.has_closed(link));
+    let own = s.votes.last().cloned().unwrap();
+    s.votes(Sid(2), ServerState::Looking, own.vote, own.round);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}
