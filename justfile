@@ -164,9 +164,13 @@ killloop: binaries harness
     {{ e2e }} killloop --servers 1 --kills 200
     {{ e2e }} killloop --servers 3 --kills 100
 
-# Run mutation tests: hours for all of `.cargo/mutants.toml`, minutes for `--re zab/history`.
+# Run the mutation tests of gamma.toml, and fail if a mutant survives: just mutants --re zab/history
 mutants *args:
-    cargo mutants --output {{ target }} {{ args }}
+    cargo fetch --locked
+    mkdir -p {{ target }}/mutants
+    ulimit -d 6000000; QUORATE_PLANNER_RUNS=600 cargo gamma run --artifact-dir {{ target }}/mutants {{ args }} 2>&1 \
+        | tee {{ target }}/mutants/output
+    ! grep -E '^ *(SURVIVED|UNCOVERED) ' {{ target }}/mutants/output
 
 # Compare the answers of Apache and Quorate: scenarios, then at least a million random requests.
 twin *args="--requests 1000000": binaries
