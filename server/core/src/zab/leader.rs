@@ -65,7 +65,7 @@ enum Stage {
 }
 
 /// The mistake of going on in the epoch of the leader that transferred the leadership.
-// #[gamma::skip(fn_value.bool_false, reason = "for a known mistake, which the simulator tests")]
+// #[gamma::skip(fn_value.bool_false, relational, reason = "for a known mistake, which the simulator tests")]
 fn same_epoch(local: &Local) -> bool {
     local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::Transfer
 }

@@ -1,8 +1,10 @@
 //! Which promises, acknowledgements and heartbeats a leader counts.
 
+use zk_core::PeerEvent;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::election::ServerState;
+use zk_wire::membership::Membership;
 use zk_wire::quorum::{Heartbeat, LearnerInfo, Packet};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Id, Sid, Zxid};
@@ -95,7 +97,8 @@ fn uncommitted_proposals_go_to_a_joining_follower_and_not_to_an_observer() {
     let said = s.said_to(observer);
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     assert_eq!(proposals(&said), []);
-    assert_eq!(s.reported("SyncsUnderWay"), 1);
+    let both = |event: &PeerEvent| matches!(event, PeerEvent::SyncsUnderWay { count: 2, .. });
+    assert!(s.events.iter().any(both), "{:?}", s.events);
 }
 
 #[test]
@@ -253,4 +256,74 @@ fn heartbeats_keep_their_interval_however_often_the_leader_looks_at_the_time() {
     s.said_to(links[0]);
     s.give(zk_core::Input::Tick);
     assert_eq!(s.said_to(links[0]), []);
+}
+
+#[test]
+fn a_leader_gives_up_when_a_quorum_has_a_newer_history() {
+    let mut s = Setup::new(3, THREE).start();
+    s.all_agree();
+    s.joined(&[info(1), info(2)], z(1, 9));
+    s.run(TICK_MS);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}
+
+#[test]
+fn no_heartbeat_is_expected_of_a_follower_that_has_none() {
+    let mut setup = Setup::new(3, THREE);
+    setup.config.heartbeat_timeout_ms = 300;
+    let mut s = setup.start();
+    s.leads(&[info(1)]);
+    s.run(SYNC_MS);
+    assert_eq!(s.closed, []);
+}
+
+#[test]
+fn a_follower_that_joins_during_a_reconfiguration_hears_of_the_proposed_members() {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
+    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
+    setup.config.auth.skip_acl = true;
+    let mut s = setup.start();
+    let links = s.leads(&[info(2)]);
+    let client = s.client();
+    s.ack(&links);
+    let adds = ReconfigRequest {
+        joining: Some(line(4).replace(';', ":observer;")),
+        from_config: -1,
+        ..ReconfigRequest::default()
+    };
+    s.asks(client, 1, Request::Reconfig(adds));
+    let link = s.joined(&[info(1)], z(1, 1))[0];
+    let Some(Packet::NewLeader { config, .. }) = s.said_to(link).pop() else {
+        panic!("it is not synchronized");
+    };
+    assert!(String::from_utf8_lossy(&config.unwrap()).contains("server.4="));
+}
+
+/// Servers 2 and 4 may have committed by the proposed members what this leader does not have.
+#[test]
+fn a_joining_voter_that_has_more_does_not_count_as_in_sync() {
+    let lines = |sids: [i64; 3]| {
+        sids.map(|sid| format!("server.{sid}=h{sid}:2888:3888\n"))
+            .concat()
+    };
+    for (its_last, goes_on) in [(z(1, 1), true), (z(1, 2), false)] {
+        let mut setup = Setup::new(3, &lines([1, 3, 5]));
+        let mut proposed = Membership::parse(&lines([2, 3, 4])).unwrap();
+        proposed.version = z(1, 1).to_wire();
+        (setup.config.proposed, setup.log) = (Some(proposed), vec![z(1, 1)]);
+        let mut s = setup.start();
+        let own = s.votes.last().cloned().unwrap();
+        for from in [1, 2, 4, 5] {
+            s.votes(Sid(from), ServerState::Looking, own.vote, own.round);
+        }
+        let [one, two] = [1, 2].map(|sid| {
+            let link = s.connects();
+            s.hears(link, Packet::FollowerInfo(info(sid)));
+            link
+        });
+        s.has(one, z(1, 1));
+        s.has(two, its_last);
+        let is_new_leader = |packet: &Packet| matches!(packet, Packet::NewLeader { .. });
+        assert_eq!(s.said_to(one).iter().any(is_new_leader), goes_on);
+    }
 }

@@ -100,3 +100,15 @@ fn a_silent_client_goes_on_under_the_successor_only_if_the_leader_said_that_it_g
         assert_eq!(!s.answers(client).is_empty(), gives_up);
     }
 }
+
+#[test]
+fn an_observer_that_has_not_taken_up_its_vote_refuses_the_leadership() {
+    let (mut s, link, client) = with_client(fourth());
+    s.asks(client, 1, crate::asks::create("/a", 0));
+    let offer = Packet::Transfer(Transfer::Offer(z(1, 2)));
+    says(&mut s, link, [activate(z(1, 2), VOTER, 3), offer]);
+    assert_eq!(
+        s.said_to(link).pop(),
+        Some(Packet::Transfer(Transfer::Refused))
+    );
+}

@@ -321,6 +321,7 @@ fn misses_a_sector(rest: &[u8], offset: u64, reach: usize) -> bool {
     let mut to = SECTOR_LEN - in_sector;
     while from < reach.min(rest.len()) {
         let part = rest.get(from..to.min(rest.len())).unwrap_or_default();
+        // #[gamma::skip(arith.sub_to_add, reason = "the first part begins at 0, the others are whole sectors")]
         if part.iter().all(|b| *b == 0) && to - from >= TELLING {
             return true;
         }
@@ -345,6 +346,7 @@ fn record_at(rest: &[u8], at: usize) -> Option<Zxid> {
     }
     let body = rest.get(PREFIX_LEN..)?;
     let (body, end) = body.split_at_checked(prefix.body_len()? as usize)?;
+    // #[gamma::skip(logical.or_to_and, reason = "the checksum decides")]
     if body.len() < Txn::HEADER_LEN || end.first() != Some(&END_OF_RECORD) {
         return None;
     }

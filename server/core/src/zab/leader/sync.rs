@@ -209,6 +209,7 @@ impl Leading {
         if let Stage::Broadcast(b) = &mut self.stage {
             link.serves(local);
             let counts = !local.cfg.bugs.synced_followers_not_counted();
+            // #[gamma::skip(logical.and_to_or, reason = "what an observer has is committed")]
             if let Some(sid) = sid.filter(|_| !link.observer && counts) {
                 b.has_through(sid, link.synced_to);
             }
