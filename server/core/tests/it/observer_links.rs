@@ -168,3 +168,16 @@ fn only_observers_that_serve_and_know_of_it_hear_of_a_session_at_another_one() {
         [links[0], links[1], links[2], joining].map(|link| s.said_to(link).contains(&moved));
     assert_eq!(heard, [false, false, true, false]);
 }
+
+#[test]
+fn an_observer_that_is_busy_with_a_long_packet_is_not_silent() {
+    let (mut s, leader) = serves(setup(1, true));
+    let [busy, silent] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
+    s.mute = vec![busy, silent];
+    for _ in 0..40 {
+        s.run(TICK_MS / 2);
+        s.give(zk_core::Input::LinkBytes { link: busy });
+        says(&mut s, leader, [Packet::Ping { zxid: z(1, 0) }]);
+    }
+    assert_eq!([busy, silent].map(|link| s.has_closed(link)), [false, true]);
+}

@@ -240,10 +240,11 @@ fn a_leader_that_is_removed_names_a_successor_that_has_more_than_the_reconfigura
 fn a_voter_in_its_handshake_keeps_no_quorum() {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(2)]);
-    s.joined(&[info(1)], Zxid::ZERO);
+    let joins = s.connects();
+    s.hears(joins, Packet::FollowerInfo(info(1)));
     s.breaks(links[0]);
-    s.run(2 * TICK_MS);
-    assert_ne!(s.peer.status().state, ServerState::Leading);
+    s.run(TICK_MS);
+    assert!(s.has_closed(joins), "the leader has given up");
 }
 
 #[test]

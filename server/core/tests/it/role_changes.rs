@@ -112,3 +112,11 @@ fn an_observer_that_has_not_taken_up_its_vote_refuses_the_leadership() {
         Some(Packet::Transfer(Transfer::Refused))
     );
 }
+
+#[test]
+fn a_new_leader_is_followed_at_once_whatever_is_under_way() {
+    let (mut s, link, client) = with_client(fourth());
+    s.asks(client, 1, crate::asks::create("/a", 0));
+    says(&mut s, link, [activate(z(1, 2), VOTER, 2)]);
+    assert!(s.has_closed(link));
+}
