@@ -27,6 +27,29 @@ pub(crate) fn three() -> (Scripted, [LinkId; 2]) {
     (s, links.try_into().unwrap())
 }
 
+/// The third of three leads these followers, and has proposed that a server joins or leaves.
+pub(crate) fn proposes(
+    followers: &[LearnerInfo],
+    joining: Option<&str>,
+    leaving: Option<&str>,
+) -> (Scripted, Vec<LinkId>) {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
+    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
+    setup.config.auth.skip_acl = true;
+    let mut s = setup.start();
+    let links = s.leads(followers);
+    let client = s.client();
+    s.ack(&links);
+    let change = ReconfigRequest {
+        joining: joining.map(str::to_owned),
+        leaving: leaving.map(str::to_owned),
+        from_config: -1,
+        ..ReconfigRequest::default()
+    };
+    s.asks(client, 1, Request::Reconfig(change));
+    (s, links)
+}
+
 pub(crate) fn proposals(said: &[Packet]) -> Vec<Zxid> {
     let zxid = |packet: &Packet| {
         if let Packet::Proposal { zxid, .. } = packet {
@@ -392,19 +415,7 @@ fn who_is_about_to_stop_may_do_so_when_another_has_the_history() {
 
 #[test]
 fn a_leader_that_is_removed_serves_nobody_and_waits_for_its_followers_no_longer_than_sync_limit() {
-    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
-    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
-    setup.config.auth.skip_acl = true;
-    let mut s = setup.start();
-    let links = s.leads(&[info(1), older(2)]);
-    let client = s.client();
-    s.ack(&links);
-    let removes = ReconfigRequest {
-        leaving: Some("3".to_owned()),
-        from_config: -1,
-        ..ReconfigRequest::default()
-    };
-    s.asks(client, 1, Request::Reconfig(removes));
+    let (mut s, links) = proposes(&[info(1), older(2)], None, Some("3"));
     for link in &links {
         s.said_to(*link);
     }

@@ -249,12 +249,8 @@ fn followers_that_serve_observers_do_not_wait_for_the_vote_of_a_leader_that_died
     assert_eq!(c.leader(), Some(2));
 }
 
-/// Whether a client that was silent goes on at an observer whose connection broke, and which then finds the leader of
-/// the next epoch at once.
-fn silent_client_goes_on(observer_masters: bool) -> bool {
-    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
-    let mut setup = Setup::new(4, &observed);
-    setup.config.observer_masters = observer_masters;
+/// An observer with a client whose session has begun.
+pub(crate) fn with_client(setup: Setup) -> (Scripted, LinkId, zk_core::ConnId) {
     let (mut s, link) = serves(setup);
     let client = s.client();
     let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
@@ -265,6 +261,18 @@ fn silent_client_goes_on(observer_masters: bool) -> bool {
     txn.header.session = begins.session;
     let txn = txn.encode();
     says(&mut s, link, [Packet::Inform { zxid, txn }]);
+    s.answers(client);
+    (s, link, client)
+}
+
+/// Whether a client that was silent goes on at an observer whose connection broke, and which then finds the leader of
+/// the next epoch at once.
+fn silent_client_goes_on(observer_masters: bool) -> bool {
+    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
+    let mut setup = Setup::new(4, &observed);
+    setup.config.observer_masters = observer_masters;
+    let (mut s, link, client) = with_client(setup);
+    let zxid = z(1, 1);
     for _ in 0..21 {
         s.run(TICK_MS / 2);
         says(&mut s, link, [Packet::Ping { zxid }]);

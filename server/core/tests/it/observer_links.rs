@@ -35,6 +35,19 @@ fn is_served(s: &mut Scripted, info: LearnerInfo) -> LinkId {
     link
 }
 
+/// [`SESSION`] continues at this observer, and the leader agrees.
+fn session_comes(s: &mut Scripted, observer: LinkId, leader: LinkId) {
+    let (session, timeout_ms, valid) = (SESSION, 4000, true);
+    s.hears(
+        observer,
+        Packet::Revalidate {
+            session,
+            timeout_ms,
+        },
+    );
+    says(s, leader, [Packet::Revalidated { session, valid }]);
+}
+
 #[test]
 fn only_a_follower_that_is_set_to_do_so_serves_observers() {
     for (sid, observer_masters, does) in [(1, true, true), (1, false, false), (4, true, false)] {
@@ -102,16 +115,9 @@ fn only_observers_that_know_them_get_heartbeats_and_comparisons() {
 fn an_observer_hears_that_a_session_has_left_it_and_may_still_close_it() {
     let (mut s, leader) = serves(setup(1, true));
     let [old, new] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
-    let (session, timeout_ms, valid) = (SESSION, 4000, true);
+    let session = SESSION;
     for link in [old, new] {
-        s.hears(
-            link,
-            Packet::Revalidate {
-                session,
-                timeout_ms,
-            },
-        );
-        says(&mut s, leader, [Packet::Revalidated { session, valid }]);
+        session_comes(&mut s, link, leader);
     }
     let moved = Packet::Transfer(Transfer::Moved(session));
     assert_eq!(s.said_to(old).last(), Some(&moved));
@@ -149,19 +155,12 @@ fn only_observers_that_serve_and_know_of_it_hear_of_a_session_at_another_one() {
     let (mut s, leader) = serves(setup(1, true));
     let links = [info(4), older(5), info(6)].map(|info| is_served(&mut s, info));
     let joining = joins(&mut s, info(7), Zxid::ZERO);
-    let (session, timeout_ms, valid) = (SESSION, 4000, true);
+    let session = SESSION;
     for link in [links[2], links[0]] {
         for link in links {
             s.said_to(link);
         }
-        s.hears(
-            link,
-            Packet::Revalidate {
-                session,
-                timeout_ms,
-            },
-        );
-        says(&mut s, leader, [Packet::Revalidated { session, valid }]);
+        session_comes(&mut s, link, leader);
     }
     let moved = Packet::Transfer(Transfer::Moved(session));
     let heard =

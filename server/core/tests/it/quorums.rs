@@ -2,7 +2,6 @@
 
 use zk_core::PeerEvent;
 use zk_wire::client::Request;
-use zk_wire::client::request::ReconfigRequest;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 use zk_wire::quorum::{Heartbeat, LearnerInfo, Packet};
@@ -10,7 +9,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Id, Sid, Zxid};
 
 use crate::asks::{THREE, create};
-use crate::leading::{proposals, sync, three};
+use crate::leading::{proposals, proposes, sync, three};
 use crate::scripted::{SYNC_LIMIT, Scripted, Setup, TICK_MS, info, older, z};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
@@ -213,19 +212,7 @@ fn an_observer_that_answers_no_pings_lags_by_what_is_committed() {
 
 #[test]
 fn a_leader_that_is_removed_names_a_successor_that_has_more_than_the_reconfiguration() {
-    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
-    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
-    setup.config.auth.skip_acl = true;
-    let mut s = setup.start();
-    let links = s.leads(&[info(1), info(2)]);
-    let client = s.client();
-    s.ack(&links);
-    let removes = ReconfigRequest {
-        leaving: Some("3".to_owned()),
-        from_config: -1,
-        ..ReconfigRequest::default()
-    };
-    s.asks(client, 1, Request::Reconfig(removes));
+    let (mut s, links) = proposes(&[info(1), info(2)], None, Some("3"));
     s.client();
     s.hears(links[0], Packet::Ack(z(1, 2)));
     s.hears(links[1], Packet::Ack(z(1, 3)));
@@ -280,19 +267,11 @@ fn no_heartbeat_is_expected_of_a_follower_that_has_none() {
 
 #[test]
 fn a_follower_that_joins_during_a_reconfiguration_hears_of_the_proposed_members() {
-    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
-    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
-    setup.config.auth.skip_acl = true;
-    let mut s = setup.start();
-    let links = s.leads(&[info(2)]);
-    let client = s.client();
-    s.ack(&links);
-    let adds = ReconfigRequest {
-        joining: Some(line(4).replace(';', ":observer;")),
-        from_config: -1,
-        ..ReconfigRequest::default()
-    };
-    s.asks(client, 1, Request::Reconfig(adds));
+    let (mut s, _) = proposes(
+        &[info(2)],
+        Some("server.4=h4:2888:3888:observer;2181"),
+        None,
+    );
     let link = s.joined(&[info(1)], z(1, 1))[0];
     let Some(Packet::NewLeader { config, .. }) = s.said_to(link).pop() else {
         panic!("it is not synchronized");

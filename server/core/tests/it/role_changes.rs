@@ -7,7 +7,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::asks::{THREE, exists};
-use crate::learning::{new_leader, says, serves};
+use crate::learning::{new_leader, says, with_client};
 use crate::scripted::{Scripted, Setup, TICK_MS, entry, z};
 
 const OBSERVER: &str = "server.4=d:2888:3888:observer";
@@ -48,22 +48,6 @@ fn synchronized(s: &mut Scripted, epoch: u32) -> LinkId {
     );
     assert!(s.peer.status().serving);
     link
-}
-
-/// An observer with a client whose session has begun.
-fn with_client(setup: Setup) -> (Scripted, LinkId, zk_core::ConnId) {
-    let (mut s, link) = serves(setup);
-    let client = s.client();
-    let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
-        panic!("the leader is asked for a session");
-    };
-    let zxid = z(1, 1);
-    let mut txn = entry(zxid, TxnBody::CreateSession { timeout_ms: 20_000 }).txn;
-    txn.header.session = begins.session;
-    let txn = txn.encode();
-    says(&mut s, link, [Packet::Inform { zxid, txn }]);
-    s.answers(client);
-    (s, link, client)
 }
 
 #[test]
