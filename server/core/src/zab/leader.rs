@@ -65,7 +65,7 @@ enum Stage {
 }
 
 /// The mistake of going on in the epoch of the leader that transferred the leadership.
-// #[gamma::skip(fn_value.bool_false, relational, reason = "for a known mistake, which the simulator tests")]
+// #[gamma::skip(fn_value.bool_false, relational, reason = "the same unless the simulator turns this bug on")]
 fn same_epoch(local: &Local) -> bool {
     local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::Transfer
 }
@@ -362,11 +362,9 @@ impl Leading {
         let judges = local.awake.judges();
         let mut dead = Vec::new();
         for (id, link) in &mut self.links {
-            // #[gamma::skip(relational.le_to_lt, reason = "a millisecond earlier or later")]
             let lagging = link
                 .oldest_unacked
                 .is_some_and(|(_, at)| at.plus(lag_ms) <= now.mono);
-            // #[gamma::skip(relational.le_to_lt, reason = "a millisecond earlier or later")]
             if judges && link.silent_at <= now.mono {
                 dead.push((*id, "it was silent for too long".to_owned()));
             } else if judges && lagging {

@@ -181,3 +181,20 @@ fn a_server_that_is_killed_before_it_has_the_new_state_does_not_go_back_to_its_o
         assert!(has(&data(&mut c, wrong), RIGHT), "{wrong}");
     }
 }
+
+#[test]
+fn a_follower_says_again_that_it_differs_after_sync_limit() {
+    for (pause_ms, expected) in [(1999, 1), (2000, 2)] {
+        let (mut c, _) = with_wrong_data(1);
+        c.kill(2);
+        c.trace.clear();
+        let (conn, _) = c.connect(3, None);
+        c.run(pause_ms);
+        c.send(3, conn, 1, create("/b", 0));
+        let told = c
+            .trace
+            .iter()
+            .filter(|s| s.contains("1 says Comparison(Differs"));
+        assert_eq!(told.count(), expected, "{:#?}", c.trace);
+    }
+}

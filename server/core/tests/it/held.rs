@@ -487,3 +487,19 @@ fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
     assert_eq!((status.epoch.0, status.leader.map(|s| s.0)), (3, Some(3)));
     assert!(c.trace.iter().all(|s| !s.contains("Looking")));
 }
+
+/// One acknowledgement commits the session and ends the epoch.
+#[test]
+fn a_request_behind_the_connect_outlives_the_epoch_that_its_session_used_up() {
+    let mut c = Cluster::new(THREE);
+    c.roll_over_at = 2;
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    c.connect(1, None);
+    let conn = c.begin_to_connect(3, None);
+    c.send(3, conn, 1, create("/a", 0));
+    c.run(1000);
+    assert_eq!(c.full_headers(conn)[1..], [(1, 0x2_0000_0001, 0)]);
+}

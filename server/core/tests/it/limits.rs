@@ -155,6 +155,26 @@ fn reads_behind_a_write_give_no_more_than_may_wait_and_spare_the_others() {
 }
 
 #[test]
+fn answers_may_fill_the_limit_to_the_byte() {
+    // Header, data with its length, and stat.
+    const ANSWER_LEN: u64 = 16 + 4 + 700 + 68;
+    for (replies_bytes, last) in [(2 * ANSWER_LEN, 4), (2 * ANSWER_LEN - 1, i32::MIN)] {
+        let mut c = three(ClientLimits {
+            replies_bytes,
+            ..ClientLimits::default()
+        });
+        let (conn, _) = c.connect(1, None);
+        assert_eq!(ask(&mut c, conn, 1, large(700)), [(1, 0)]);
+        let get = || Request::GetData {
+            path: "/large".into(),
+            watch: false,
+        };
+        c.send_all(1, conn, [(2, create("/a", 0)), (3, get()), (4, get())]);
+        assert_eq!(c.headers(conn), [(2, 0), (3, 0), (last, 0)]);
+    }
+}
+
+#[test]
 fn a_session_too_many_is_refused_and_an_old_one_comes_back() {
     for local in [false, true] {
         let mut c = Cluster::new(THREE);

@@ -90,7 +90,6 @@ impl<R: Read> Snappy<R> {
         self.reader
             .read_exact(len.get_mut(got..).unwrap_or_default())?;
         let len = usize::try_from(i32::from_be_bytes(len)).unwrap_or(usize::MAX);
-        // #[gamma::skip(relational.gt_to_ge, reason = "a byte earlier or later")]
         if len > CHUNK_LEN_MAX {
             return Err(bad("a chunk of an impossible length"));
         }
@@ -127,7 +126,6 @@ fn bad(why: &str) -> io::Error {
 fn decompress(raw: &[u8]) -> Option<Vec<u8>> {
     let mut input = raw;
     let len = varint(&mut input)?;
-    // #[gamma::skip(relational.gt_to_ge, reason = "a byte earlier or later")]
     if len > CHUNK_LEN_MAX {
         return None;
     }
@@ -282,6 +280,24 @@ mod tests {
             out.extend(&self.raw);
             out
         }
+    }
+
+    #[test]
+    fn a_chunk_may_have_the_longest_length_compressed_or_not() {
+        // A varint of 2^26, and one literal of that length.
+        let mut raw = vec![0x80, 0x80, 0x80, 0x20, 63 << 2];
+        raw.extend(&(CHUNK_LEN_MAX - 1).to_le_bytes()[..4]);
+        raw.resize(raw.len() + CHUNK_LEN_MAX, 7);
+        assert_eq!(decompress(&raw).map(|out| out.len()), Some(CHUNK_LEN_MAX));
+
+        // The chunk itself is missing, which is found only if its length is accepted.
+        let error_at = |len: usize| {
+            let len = u32::try_from(len).unwrap().to_be_bytes();
+            let file = [&MAGIC[..], &[0; 8], &len].concat();
+            Snappy::new(&file[..]).next_chunk().unwrap_err().kind()
+        };
+        assert_eq!(error_at(CHUNK_LEN_MAX), io::ErrorKind::UnexpectedEof);
+        assert_eq!(error_at(CHUNK_LEN_MAX + 1), io::ErrorKind::InvalidData);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use super::mem_fs::MemFs;
 use super::{body, config, log, start, txn, z};
 use crate::snapshot::format::{HEADER, seal};
 use crate::snapshot::reader::{self, Trailer};
-use crate::txnlog::format::BODY_LEN_MAX;
-use crate::{StorageConfig, StorageError};
+use crate::txnlog::format::{self, BODY_LEN_MAX};
+use crate::{Storage, StorageConfig, StorageError};
 
 const LOG: &str = "/data/version-2/log.100000001";
 
@@ -106,6 +106,52 @@ fn a_log_file_grows_in_steps_before_it_is_full() {
     assert!(lengths[1..].iter().all(|len| len % step == 0));
     let written = storage.log_file_len() / step;
     assert!(lengths.len() as u64 <= written + 2, "{lengths:?}");
+}
+
+/// A log whose only record ends at this offset.
+fn log_that_ends_at(fs: &MemFs, end: usize) -> Storage<MemFs> {
+    let (mut storage, ..) = start(fs, config()).unwrap();
+    let frame = txn(z(1, 1), 0).len() + 13;
+    storage
+        .append(z(1, 1), &txn(z(1, 1), end - 16 - frame))
+        .unwrap();
+    storage.flush().unwrap();
+    storage
+}
+
+#[test]
+fn a_log_file_grows_when_one_page_is_left() {
+    let first_len = 16 + usize::try_from(config().prealloc_bytes).unwrap();
+    for (free, grows) in [(4097, false), (4096, true)] {
+        let fs = MemFs::default();
+        log_that_ends_at(&fs, first_len - free);
+        assert_eq!(fs.get(LOG).len() > first_len, grows, "{free}");
+    }
+}
+
+#[test]
+fn the_watermark_follows_after_a_quarter_of_a_megabyte() {
+    for (end, watermark) in [((256 << 10) - 1, 0), (256 << 10, 256 << 10)] {
+        let fs = MemFs::default();
+        log(&mut log_that_ends_at(&fs, end), &[z(1, 2)]);
+        assert_eq!(format::watermark(&fs.get(LOG)[..16]), Some(watermark));
+    }
+}
+
+#[test]
+fn a_torn_write_may_reach_80_megabytes() {
+    for (reach, is_torn) in [(80 << 20, true), ((80 << 20) + 1, false)] {
+        let fs = MemFs::default();
+        log_that_ends_at(&fs, 512);
+        let mut raw = vec![0; 512 + reach];
+        raw[..512].copy_from_slice(&fs.get(LOG)[..512]);
+        // The beginning of a record whose other sectors are lost.
+        raw[519] = 1;
+        raw[520..524].copy_from_slice(&2000_u32.to_be_bytes());
+        raw[511 + reach] = 1;
+        fs.put(LOG, &raw);
+        assert_eq!(start(&fs, config()).is_ok(), is_torn, "{reach}");
+    }
 }
 
 #[test]

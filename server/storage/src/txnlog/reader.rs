@@ -237,7 +237,6 @@ impl<F: Fs> LogReader<F> {
                 None => zeros = zeros.saturating_add(got),
                 Some(last) => {
                     let len = rest.len().saturating_add(zeros).saturating_add(got);
-                    // #[gamma::skip(relational.gt_to_ge, reason = "a byte earlier or later")]
                     if len > TORN_LEN_MAX {
                         return Err(self.corrupt(why));
                     }

@@ -71,7 +71,7 @@ impl<F: Fs> LogWriter<F> {
             self.open = Some(OpenLog::create(&self.fs, &self.dir, zxid, self.prealloc)?);
         }
         format::encode_record(body, &mut self.batch);
-        // #[gamma::skip(relational.ge_to_gt, reason = "a byte earlier or later")]
+        // #[gamma::skip(relational.ge_to_gt, reason = "the same records are durable after the flush")]
         if self.batch.len() >= BATCH_LEN_MAX {
             self.write_batch()?;
         }
@@ -145,7 +145,6 @@ impl<F: Fs> OpenLog<F> {
 
     /// Everything written so far is durable: says so in the header, now and then.
     fn mark_durable(&mut self) -> Result<(), StorageError> {
-        // #[gamma::skip(relational.lt_to_le, reason = "a byte earlier or later")]
         if self.end - self.watermark < WATERMARK_LAG {
             return Ok(());
         }
@@ -158,7 +157,6 @@ impl<F: Fs> OpenLog<F> {
     }
 
     fn reserve(&mut self, end: u64, prealloc: u64) -> Result<(), StorageError> {
-        // #[gamma::skip(relational.lt_to_le, reason = "a byte earlier or later")]
         if prealloc == 0 || end + HEADROOM < self.len {
             return Ok(());
         }

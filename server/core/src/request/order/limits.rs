@@ -69,7 +69,6 @@ impl Clients {
     pub(super) fn fits_this_turn(&mut self, len: usize, out: &mut Outputs) -> bool {
         let before = self.turn_bytes;
         self.turn_bytes = before.saturating_add(len as u64);
-        // #[gamma::skip(relational.le_to_lt, reason = "a byte earlier or later")]
         let fits = before == 0 || self.turn_bytes <= self.limits.replies_bytes;
         if !fits {
             self.turn_bytes = before;

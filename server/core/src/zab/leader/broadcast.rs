@@ -191,7 +191,7 @@ impl Broadcast {
             return false;
         };
         if local.cfg.bugs.commit_without_quorum() {
-            // #[gamma::skip(relational, reason = "for a known mistake, which the simulator tests")]
+            // #[gamma::skip(relational, reason = "the same unless the simulator turns this bug on")]
             return self.acked.get(&me).is_some_and(|z| *z >= head);
         }
         let acked = self

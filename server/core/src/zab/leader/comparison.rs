@@ -135,7 +135,6 @@ impl Leading {
 
     /// Says it when time is over and nobody can tell who is right.
     pub(super) fn end_comparison(&mut self, now: Now, out: &mut Outputs) {
-        // #[gamma::skip(relational.le_to_lt, reason = "a millisecond earlier or later")]
         if let Some(comparison) = &mut self.comparison
             && comparison.until <= now.mono
             && !std::mem::replace(&mut comparison.is_over, true)

@@ -230,6 +230,16 @@ impl Leading {
 
 /// Whether somebody can have promised this epoch when the present one is `known`.
 pub(super) fn is_plausible(promised: Epoch, known: Epoch) -> bool {
-    // #[gamma::skip(relational.le_to_lt, reason = "one epoch more or less")]
     promised.0 <= known.0.saturating_add(EPOCH_LEAP_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_leap_is_plausible() {
+        assert!(is_plausible(Epoch(5 + EPOCH_LEAP_MAX), Epoch(5)));
+        assert!(!is_plausible(Epoch(6 + EPOCH_LEAP_MAX), Epoch(5)));
+    }
 }

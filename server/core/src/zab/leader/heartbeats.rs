@@ -125,7 +125,6 @@ impl Leading {
 
     /// Whether it is certain that a quorum follows this leader; only then a sync is answered at once.
     pub(super) fn is_followed(&self, local: &Local, now: Now) -> bool {
-        // #[gamma::skip(relational.gt_to_ge, reason = "a millisecond earlier or later")]
         let certain = |link: &Link| link.follows_at.plus(patience_ms(link, local)) > now.mono;
         self.standalone || local.ensemble.is_quorum(self.following(certain))
     }

@@ -284,7 +284,7 @@ impl Leading {
             }
         }
         out.push(Output::Event(PeerEvent::Transferred { to }));
-        // #[gamma::skip(relational.ne_to_eq, reason = "for a known mistake, which the simulator tests")]
+        // #[gamma::skip(relational.ne_to_eq, reason = "the same unless the simulator turns this bug on")]
         if to != self.me && local.cfg.bugs.leads_after_transfer() {
             return Ok(());
         }

@@ -132,7 +132,7 @@ impl Learner {
                     incoming: Incoming::default(),
                 };
             }
-            // #[gamma::skip(match_guard.always_false, reason = "for a known mistake, which the simulator tests")]
+            // #[gamma::skip(match_guard.always_false, reason = "the same unless the simulator turns this bug on")]
             Packet::Trunc(_) if local.cfg.bugs.skip_trunc() => {
                 self.stage = Stage::Syncing {
                     epoch,
@@ -260,7 +260,7 @@ impl Learner {
                 self.log_proposal(entry, local, out)?;
             }
         }
-        // #[gamma::skip(relational.ne_to_eq, reason = "for a known mistake, which the simulator tests")]
+        // #[gamma::skip(relational.ne_to_eq, reason = "the same unless the simulator turns this bug on")]
         let hasty =
             bugs.lost_history_acked_too_early() && local.worth.history_state != HistoryState::Whole;
         // With this on disk, and no election before it is, the server has what its leader has.
@@ -270,7 +270,7 @@ impl Learner {
             return Ok(());
         }
         let mut after = Some(ack);
-        // #[gamma::skip(logical.or_to_and, reason = "for a known mistake, which the simulator tests")]
+        // #[gamma::skip(logical.or_to_and, reason = "the same unless the simulator turns this bug on")]
         if hasty || bugs.zk4646_new_leader_acked_too_early() {
             self.durable(ack, out);
             after = None;

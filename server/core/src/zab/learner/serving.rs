@@ -168,7 +168,6 @@ impl Learner {
 
     /// Tells the leader that its transactions leave another tree here, now and then while they do.
     pub(super) fn tell_if_it_differs(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
-        // #[gamma::skip(relational.lt_to_le, reason = "a millisecond earlier or later")]
         if !std::mem::take(&mut local.worth.differs) || now.mono < self.differs_again_at {
             return;
         }

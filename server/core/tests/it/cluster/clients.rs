@@ -14,6 +14,18 @@ impl Cluster {
         sid: i64,
         old: Option<&ConnectResponse>,
     ) -> (ConnId, ConnectResponse) {
+        let conn = self.begin_to_connect(sid, old);
+        self.settle();
+        let got = self.take(conn);
+        let Some(Got::Frame(frame)) = got.first().cloned() else {
+            self.turned_away = got;
+            return (conn, ConnectResponse::refusal(None));
+        };
+        (conn, ConnectResponse::decode(frame).unwrap())
+    }
+
+    /// The same, but nothing becomes of it yet.
+    pub(crate) fn begin_to_connect(&mut self, sid: i64, old: Option<&ConnectResponse>) -> ConnId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let request = ConnectRequest {
@@ -33,13 +45,7 @@ impl Cluster {
                 request,
             },
         );
-        self.settle();
-        let got = self.take(conn);
-        let Some(Got::Frame(frame)) = got.first().cloned() else {
-            self.turned_away = got;
-            return (conn, ConnectResponse::refusal(None));
-        };
-        (conn, ConnectResponse::decode(frame).unwrap())
+        conn
     }
 
     pub(crate) fn send(&mut self, sid: i64, conn: ConnId, xid: i32, request: Request) {

@@ -1,0 +1,57 @@
+//! A leader's time limits end at their millisecond.
+
+use zk_core::Input;
+use zk_wire::quorum::{Comparison, Packet};
+
+use crate::asks::create;
+use crate::leading::{sync, three};
+use crate::scripted::{SYNC_LIMIT, TICK_MS};
+
+const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
+
+#[test]
+fn a_follower_that_is_silent_or_does_not_acknowledge_is_dropped_at_sync_limit() {
+    for is_silent in [true, false] {
+        let (mut s, [one, two]) = three();
+        let client = s.client();
+        s.ack(&[one, two]);
+        s.run(TICK_MS);
+        if is_silent {
+            s.mute.push(one);
+        } else {
+            s.asks(client, 1, create("/a", 0));
+            s.ack(&[two]);
+        }
+        s.run(SYNC_MS - 1);
+        assert!(!s.has_closed(one), "silent: {is_silent}");
+        s.run(1);
+        assert!(s.has_closed(one), "silent: {is_silent}");
+    }
+}
+
+#[test]
+fn a_sync_is_answered_at_once_for_three_quarters_of_sync_limit_after_a_ping() {
+    let (mut s, links) = three();
+    let client = s.client();
+    s.ack(&links);
+    s.run(TICK_MS);
+    s.mute.extend(links);
+    s.answers(client);
+    s.run(SYNC_MS * 3 / 4 - 1);
+    s.asks(client, 1, sync());
+    assert_eq!(s.answers(client).len(), 1);
+    s.run(1);
+    s.asks(client, 2, sync());
+    assert_eq!(s.answers(client).len(), 0);
+}
+
+#[test]
+fn a_comparison_ends_at_sync_limit() {
+    let (mut s, [one, _]) = three();
+    s.hears(one, Packet::Comparison(Comparison::Differs));
+    s.run(SYNC_MS - 1);
+    assert_eq!(s.reported("NobodyIsRight"), 0);
+    s.now_ms += 1;
+    s.give(Input::Tick);
+    assert_eq!(s.reported("NobodyIsRight"), 1);
+}
