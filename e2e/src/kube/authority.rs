@@ -33,14 +33,13 @@ impl Authority {
         })
     }
 
-    /// A Secret with a certificate for these names that is so old and lives so long.
-    pub(super) fn secret(
+    /// A certificate for these names that is so old and lives so long, and its key.
+    pub(super) fn sign(
         &self,
-        name: &str,
         names: Vec<String>,
         lived: Duration,
         left: Duration,
-    ) -> Result<Value> {
+    ) -> Result<(String, String)> {
         let mut params = CertificateParams::new(names)?;
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
@@ -52,13 +51,25 @@ impl Authority {
         params.not_after = today + left;
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
+        Ok((certificate.pem(), key.serialize_pem()))
+    }
+
+    /// A Secret with such a certificate.
+    pub(super) fn secret(
+        &self,
+        name: &str,
+        names: Vec<String>,
+        lived: Duration,
+        left: Duration,
+    ) -> Result<Value> {
+        let (certificate, key) = self.sign(names, lived, left)?;
         Ok(json!({
             "apiVersion": "v1",
             "kind": "Secret",
             "metadata": { "name": name },
             "type": "kubernetes.io/tls",
             "stringData": {
-                "tls.crt": certificate.pem(), "tls.key": key.serialize_pem(), "ca.crt": self.pem,
+                "tls.crt": certificate, "tls.key": key, "ca.crt": self.pem,
             },
         }))
     }

@@ -287,6 +287,10 @@ const LONG_CHECKS: &[Check] = &[
         "migration there and back, with dynamic members",
         migration::dynamic_members,
     ),
+    (
+        "migration there and back, with TLS as Stackable has it",
+        migration::with_tls,
+    ),
     ("migration from an old release", migration::old_release),
     (
         "migration while operators and leaders are killed",

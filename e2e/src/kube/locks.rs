@@ -1,6 +1,7 @@
 //! Clients of kazoo, Curator and go-zookeeper that lock, write and watch all the time.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 
@@ -16,7 +17,27 @@ pub(super) struct Locks(Vec<Program>);
 
 impl Locks {
     pub(super) fn start(progress: &Progress, address: SocketAddr) -> Result<Self> {
-        let commands = programs::locking(progress)?;
+        Self::start_trusting(progress, address, None)
+    }
+
+    /// The same; with the file of a CA, Curator uses TLS.
+    pub(super) fn start_trusting(
+        progress: &Progress,
+        address: SocketAddr,
+        ca: Option<&Path>,
+    ) -> Result<Self> {
+        let mut commands = programs::locking(progress)?;
+        if let Some(ca) = ca {
+            let options = format!(
+                "-Dzookeeper.client.secure=true -Dzookeeper.ssl.trustStore.type=PEM \
+                 -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
+                 -Dzookeeper.ssl.trustStore.location={}",
+                ca.display()
+            );
+            for (_, command) in &mut commands {
+                command.env("JDK_JAVA_OPTIONS", &options);
+            }
+        }
         Program::start(commands, &address.to_string(), CLIENTS).map(Self)
     }
 

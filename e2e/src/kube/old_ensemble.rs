@@ -1,6 +1,8 @@
 //! Three servers of Apache ZooKeeper in a StatefulSet, with a headless Service and one for clients, as charts and
 //! operators arrange them. The nodes are this machine, so the pods mount its Java instead of having an image with one.
 
+pub(super) mod stackable;
+
 use std::fs;
 use std::path::Path;
 
@@ -8,55 +10,114 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::Kubectl;
+use super::authority::Authority;
 use crate::peers::apache;
 use crate::shell;
 
-/// Name of the StatefulSet, and of the Service for clients.
-pub(super) const NAME: &str = "zookeeper";
-
 /// Number of servers.
 pub(super) const SERVERS: usize = 3;
+
+/// Whose arrangement of servers it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Static members.
+    Bitnami,
+    /// Dynamic members, and pods that start in order.
+    Pravega,
+    /// Static members, with TLS between them and for clients.
+    Stackable,
+}
+
+impl Origin {
+    /// Name of the StatefulSet.
+    pub(super) fn set(self) -> &'static str {
+        match self {
+            Self::Bitnami | Self::Pravega => "zookeeper",
+            Self::Stackable => "zk-server-default",
+        }
+    }
+
+    /// Name of the Service for clients.
+    pub(super) fn service(self) -> &'static str {
+        match self {
+            Self::Bitnami => "zookeeper",
+            Self::Pravega => "zookeeper-client",
+            Self::Stackable => "zk-server",
+        }
+    }
+
+    pub(super) fn client_port(self) -> u16 {
+        match self {
+            Self::Bitnami | Self::Pravega => 2181,
+            Self::Stackable => 2282,
+        }
+    }
+
+    /// Name of the Service that gives the pods their names.
+    pub(super) fn headless(self) -> String {
+        format!("{}-headless", self.set())
+    }
+
+    fn host(self, namespace: &str, ordinal: usize) -> String {
+        let (set, headless) = (self.set(), self.headless());
+        format!("{set}-{ordinal}.{headless}.{namespace}.svc.cluster.local")
+    }
+
+    /// The specs of the Services by their names.
+    fn services(self) -> Vec<(String, Value)> {
+        if self == Self::Stackable {
+            return stackable::services();
+        }
+        let port = |name: &str, port: u16| json!({"name": format!("tcp-{name}"), "port": port, "targetPort": name});
+        let ports = [
+            port("client", 2181),
+            port("follower", 2888),
+            port("election", 3888),
+        ];
+        let for_clients = json!({"selector": {"app": self.set()}, "ports": [port("client", 2181)]});
+        vec![
+            (self.headless(), self.headless_spec(&ports)),
+            (self.service().to_owned(), for_clients),
+        ]
+    }
+
+    fn headless_spec(self, ports: &[Value]) -> Value {
+        json!({"selector": {"app": self.set()}, "clusterIP": "None", "publishNotReadyAddresses": true, "ports": ports})
+    }
+}
 
 /// The ensemble that is created.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OldEnsemble<'a> {
     /// Directory with the jars of its release.
     pub(super) jars: &'a Path,
-    /// Whether it can be reconfigured and starts its pods in order, like pravega's. Bitnami's does neither.
-    pub(super) is_dynamic: bool,
+    pub(super) origin: Origin,
 }
 
 impl OldEnsemble<'_> {
-    /// Creates it in a namespace that allows host paths. `image` is any that the nodes have.
-    pub(super) fn create(self, kubectl: &Kubectl, namespace: &str, image: &str) -> Result<()> {
+    /// Creates it in a namespace that allows host paths. `image` is any that the nodes have. Returns its CA, if it has
+    /// TLS.
+    pub(super) fn create(
+        self,
+        kubectl: &Kubectl,
+        namespace: &str,
+        image: &str,
+    ) -> Result<Option<Authority>> {
         let object =
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
         kubectl.apply("default", &object)?;
-        let port = |name: &str, port: u16| json!({"name": format!("tcp-{name}"), "port": port, "targetPort": name});
-        let service = |name: String, mut spec: Value| {
-            spec.as_object_mut()?
-                .insert("selector".to_owned(), json!({"app": NAME}));
-            Some(
-                json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}),
-            )
-        };
-        let ports = [
-            port("client", 2181),
-            port("follower", 2888),
-            port("election", 3888),
-        ];
-        let headless =
-            json!({"clusterIP": "None", "publishNotReadyAddresses": true, "ports": ports});
-        let items = [
-            service(format!("{NAME}-headless"), headless),
-            service(NAME.to_owned(), json!({"ports": [port("client", 2181)]})),
-            Some(self.stateful_set(namespace, image)?),
-        ];
-        kubectl.apply(
-            namespace,
-            &json!({"apiVersion": "v1", "kind": "List", "items": items}),
-        )?;
-        Ok(())
+        for (name, spec) in self.origin.services() {
+            let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec});
+            kubectl.apply(namespace, &service)?;
+        }
+        let mut set = self.stateful_set(namespace, image)?;
+        let mut authority = None;
+        if self.origin == Origin::Stackable {
+            authority = Some(stackable::create_certificates(kubectl, namespace)?);
+            stackable::arrange(&mut set)?;
+        }
+        kubectl.apply(namespace, &set)?;
+        Ok(authority)
     }
 
     fn stateful_set(self, namespace: &str, image: &str) -> Result<Value> {
@@ -88,9 +149,14 @@ impl OldEnsemble<'_> {
             named().map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true}));
         let mounts = mounts.chain([json!({"name": "data", "mountPath": "/data"})]);
         let script = self.script(namespace, &java);
-        let ports = [("client", 2181), ("follower", 2888), ("election", 3888)];
+        let ports = [
+            ("client", self.origin.client_port()),
+            ("follower", 2888),
+            ("election", 3888),
+        ];
+        let name = self.origin.set();
         let container = json!({
-            "name": NAME,
+            "name": "zookeeper",
             "image": image,
             "command": ["/bin/sh", "-c", script],
             "ports": ports.map(|(name, port)| json!({"name": name, "containerPort": port})),
@@ -101,14 +167,14 @@ impl OldEnsemble<'_> {
         Ok(json!({
             "apiVersion": "apps/v1",
             "kind": "StatefulSet",
-            "metadata": {"name": NAME},
+            "metadata": {"name": name},
             "spec": {
                 "replicas": SERVERS,
-                "serviceName": format!("{NAME}-headless"),
-                "podManagementPolicy": if self.is_dynamic { "OrderedReady" } else { "Parallel" },
-                "selector": {"matchLabels": {"app": NAME}},
+                "serviceName": self.origin.headless(),
+                "podManagementPolicy": if self.is_dynamic() { "OrderedReady" } else { "Parallel" },
+                "selector": {"matchLabels": {"app": name}},
                 "template": {
-                    "metadata": {"labels": {"app": NAME}},
+                    "metadata": {"labels": {"app": name}},
                     "spec": {"containers": [container], "volumes": volumes.collect::<Vec<_>>()},
                 },
                 "volumeClaimTemplates": [{
@@ -119,11 +185,15 @@ impl OldEnsemble<'_> {
         }))
     }
 
+    fn is_dynamic(self) -> bool {
+        self.origin == Origin::Pravega
+    }
+
     /// What a pod runs.
     fn script(self, namespace: &str, java: &Path) -> String {
         // Apache's servers lose their first election to a name that was not there yet. A pod that returns
         // starts with the defaults.
-        let awaited = 0..if self.is_dynamic { 0 } else { SERVERS };
+        let awaited = 0..if self.is_dynamic() { 0 } else { SERVERS };
         format!(
             "echo $((${{HOSTNAME##*-}} + 1)) > /data/myid\n\
              if [ ! -f /data/zoo.cfg ]; then\n\
@@ -131,14 +201,20 @@ impl OldEnsemble<'_> {
              printf '{}' > /data/zoo.cfg\n\
              first=-Dsun.net.inetaddr.negative.ttl=0\n\
              fi\n\
+             {}\
              exec {} $first -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData \
              -Dlogback.configurationFile={}/logback.xml -cp '{}/*' \
              org.apache.zookeeper.server.quorum.QuorumPeerMain /data/zoo.cfg\n",
             awaited
-                .map(|ordinal| host(namespace, ordinal))
+                .map(|ordinal| self.origin.host(namespace, ordinal))
                 .collect::<Vec<_>>()
                 .join(" "),
             self.config(namespace),
+            if self.origin == Origin::Stackable {
+                stackable::BEFORE_JAVA
+            } else {
+                ""
+            },
             java.display(),
             apache::java_sources().display(),
             self.jars.display(),
@@ -148,19 +224,23 @@ impl OldEnsemble<'_> {
     /// `zoo.cfg`, for `printf`.
     fn config(self, namespace: &str) -> String {
         let mut lines = vec![
-            "dataDir=/data\\ntickTime=2000\\ninitLimit=10\\nsyncLimit=5\\nmaxClientCnxns=0"
+            "dataDir=/data\\nmaxClientCnxns=0\\nadmin.enableServer=false\\npreAllocSize=1024"
                 .to_owned(),
-            "admin.enableServer=false\\npreAllocSize=1024".to_owned(),
-            format!("reconfigEnabled={}", self.is_dynamic),
+            format!("reconfigEnabled={}", self.is_dynamic()),
+            match self.origin {
+                Origin::Bitnami | Origin::Pravega => {
+                    "tickTime=2000\\ninitLimit=10\\nsyncLimit=5".to_owned()
+                }
+                Origin::Stackable => stackable::SETTINGS.join("\\n"),
+            },
         ];
         lines.extend((0..SERVERS).map(|ordinal| {
-            let host = host(namespace, ordinal);
-            format!("server.{}={host}:2888:3888;2181", ordinal + 1)
+            let (host, port) = (
+                self.origin.host(namespace, ordinal),
+                self.origin.client_port(),
+            );
+            format!("server.{}={host}:2888:3888;{port}", ordinal + 1)
         }));
         lines.join("\\n") + "\\n"
     }
-}
-
-fn host(namespace: &str, ordinal: usize) -> String {
-    format!("{NAME}-{ordinal}.{NAME}-headless.{namespace}.svc.cluster.local")
 }

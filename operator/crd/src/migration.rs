@@ -20,7 +20,8 @@ pub struct FromEnsemble {
     )]
     pub stateful_set: String,
 
-    /// The port of its pods for clients without TLS. The operator sends `srvr` to it.
+    /// The port of its pods for clients without TLS. The operator sends `srvr` to it. Stackable's 2282 is taken to
+    /// accept TLS, too.
     #[serde(default = "client_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub client_port: i32,

@@ -21,6 +21,7 @@ mod secrets;
 pub use cert_manager::Requested;
 pub use condition::{condition, usable};
 pub use decide::{Cause, Due};
+pub(super) use names::covers;
 pub use read::{Authority, Certificate, Certificates, Leaf, Seen};
 pub(super) use secrets::{look, look_at_given, look_at_issued, write};
 

@@ -51,10 +51,14 @@ impl OldReport {
 pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(b"srvr").await?;
+        // A port with and without TLS waits for five bytes before it tells them apart.
+        stream.write_all(b"srvr\n").await?;
         let mut answer = Vec::new();
-        stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer).await?;
-        Ok(OldReport::parse(&String::from_utf8_lossy(&answer)))
+        match stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer).await {
+            // A server that has not read the fifth byte resets the connection behind its answer.
+            Err(error) if answer.is_empty() => Err(error),
+            _ => Ok(OldReport::parse(&String::from_utf8_lossy(&answer))),
+        }
     };
     let answer = timeout(STATUS_WITHIN, exchange).await;
     answer
@@ -65,6 +69,20 @@ pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn servers_that_read_four_bytes_or_five_are_heard() {
+        for len in [4, 5] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let serve = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                stream.read_exact(&mut vec![0; len]).await.unwrap();
+                stream.write_all(b"Mode: leader\n").await.unwrap();
+            };
+            let (report, ()) = tokio::join!(ask(listener.local_addr().unwrap()), serve);
+            assert!(report.unwrap().leads(), "after {len} bytes");
+        }
+    }
 
     #[test]
     fn mode_and_release_are_read_and_nothing_else() {

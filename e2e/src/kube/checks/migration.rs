@@ -1,6 +1,7 @@
 //! A running ensemble of Apache ZooKeeper becomes a `ZkEnsemble`, while clients write, watch and lock through its
 //! Service.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -8,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 use super::backups::with_name;
 use super::faults::delete_by_force;
@@ -15,16 +17,22 @@ use super::operators::operator_pods;
 use super::plugin::{plugin, refused};
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use crate::kube::authority::Authority;
 use crate::kube::load::Load;
 use crate::kube::lock::Lock;
 use crate::kube::locks::Locks;
-use crate::kube::old_ensemble::{NAME, OldEnsemble, SERVERS};
+use crate::kube::old_ensemble::{OldEnsemble, Origin, SERVERS, stackable};
 use crate::kube::zke::Zke;
 use crate::kube::{OPERATOR_NAMESPACE, connect, install};
-use crate::peers::{apache, four_letter, tree, wait_for};
+use crate::peers::{Client, apache, tree, wait_for};
 
 /// Longest time without a write, where nothing fails.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
+
+const SESSION: Duration = Duration::from_secs(10);
+
+/// The Secret with the certificate of the new servers.
+const SECRET: &str = "orders-certificate";
 
 /// Between two looks whether a fault is due.
 const FAULT_POLL: Duration = Duration::from_millis(200);
@@ -40,25 +48,49 @@ enum Course {
 }
 
 pub(super) fn there_and_back(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::jars()?, false, Course::ThereAndBack)
+    run(
+        bench,
+        &apache::jars()?,
+        Origin::Bitnami,
+        Course::ThereAndBack,
+    )
 }
 
 pub(super) fn dynamic_members(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::jars()?, true, Course::ThereAndBack)
+    run(
+        bench,
+        &apache::jars()?,
+        Origin::Pravega,
+        Course::ThereAndBack,
+    )
+}
+
+pub(super) fn with_tls(bench: &Bench<'_>) -> Result<String> {
+    run(
+        bench,
+        &apache::jars()?,
+        Origin::Stackable,
+        Course::ThereAndBack,
+    )
 }
 
 pub(super) fn old_release(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::old_jars()?, false, Course::ThereAndBack)
+    run(
+        bench,
+        &apache::old_jars()?,
+        Origin::Bitnami,
+        Course::ThereAndBack,
+    )
 }
 
 pub(super) fn under_faults(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::jars()?, false, Course::WithFaults)
+    run(bench, &apache::jars()?, Origin::Bitnami, Course::WithFaults)
 }
 
 fn run(
     bench: &Bench<'_>,
     jars: &std::path::Path,
-    is_dynamic: bool,
+    origin: Origin,
     course: Course,
 ) -> Result<String> {
     let pods = bench.zke.pods()?;
@@ -75,8 +107,13 @@ fn run(
     };
     let bench = &Bench { zke, ..*bench };
     install::migration_policy(kubectl)?;
-    OldEnsemble { jars, is_dynamic }.create(kubectl, namespace, image)?;
-    let outcome = migrate(bench, course).map_err(|error| {
+    let authority = OldEnsemble { jars, origin }.create(kubectl, namespace, image)?;
+    let work = || migrate(bench, origin, authority.as_ref(), course);
+    let outcome = match origin {
+        Origin::Stackable => stackable::with_listener(kubectl, namespace, work),
+        Origin::Bitnami | Origin::Pravega => work(),
+    };
+    let outcome = outcome.map_err(|error| {
         let events = plugin(bench, &["events", bench.zke.name]);
         anyhow!("{error:#}\n{}", events.unwrap_or_else(|e| e.to_string()))
     });
@@ -84,33 +121,36 @@ fn run(
     outcome
 }
 
-fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
+fn migrate(
+    bench: &Bench<'_>,
+    origin: Origin,
+    authority: Option<&Authority>,
+    course: Course,
+) -> Result<String> {
     let Zke {
         kubectl,
         namespace,
         name,
     } = bench.zke;
     wait_for("the old servers", READY_LIMIT, || {
-        let modes = |at: Vec<SocketAddr>| {
-            at.into_iter()
-                .map(four_letter::mode)
-                .collect::<Result<Vec<_>>>()
-        };
-        old_servers(bench)
-            .and_then(modes)
+        let serves = |at| Ok(Client::connect(at, SESSION)?.close()?);
+        old_servers(bench, origin)
+            .and_then(|servers| servers.into_iter().try_for_each(serves))
             .map_err(|error| error.to_string())
     })?;
     bench.progress.say("the old servers serve");
-    let service = connect::service(kubectl, namespace, NAME, CLIENT_PORT)?;
+    let service = connect::service(kubectl, namespace, origin.service(), origin.client_port())?;
     let lock = Lock::start(service)?;
-    let locks = Locks::start(bench.progress, service)?;
+    let ca_file = NamedTempFile::new()?;
+    let ca = authority.map(|ca| fs::write(&ca_file, &ca.pem).map(|()| ca_file.path()));
+    let locks = Locks::start_trusting(bench.progress, service, ca.transpose()?)?;
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
-    let moved = follow(bench).and_then(|()| match course {
-        Course::WithFaults => with_faults(bench, || switch(bench)),
-        Course::ThereAndBack => switch(bench).map(|()| 0),
+    let moved = follow(bench, origin, authority).and_then(|()| match course {
+        Course::WithFaults => with_faults(bench, || switch(bench, origin)),
+        Course::ThereAndBack => switch(bench, origin).map(|()| 0),
     });
-    let ended = moved.and_then(|faults| finish(bench, &load).map(|()| faults));
+    let ended = moved.and_then(|faults| finish(bench, origin, &load).map(|()| faults));
     let gap = load.longest_gap_since(began);
     let written = load.finish()?;
     let faults = ended?;
@@ -138,15 +178,15 @@ fn migrate(bench: &Bench<'_>, course: Course) -> Result<String> {
 }
 
 /// Where the old servers take clients.
-fn old_servers(bench: &Bench<'_>) -> Result<Vec<SocketAddr>> {
+fn old_servers(bench: &Bench<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
     let pod = |ordinal| {
-        bench
-            .zke
-            .kubectl
-            .get(bench.zke.namespace, &["pod", &format!("{NAME}-{ordinal}")])
+        bench.zke.kubectl.get(
+            bench.zke.namespace,
+            &["pod", &format!("{}-{ordinal}", origin.set())],
+        )
     };
     (0..SERVERS)
-        .map(|ordinal| connect::pod(&pod(ordinal)?, CLIENT_PORT))
+        .map(|ordinal| connect::pod(&pod(ordinal)?, origin.client_port()))
         .collect()
 }
 
@@ -163,14 +203,14 @@ fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
 }
 
 /// Creates the ensemble, which follows the old one and changes nothing of it.
-fn follow(bench: &Bench<'_>) -> Result<()> {
+fn follow(bench: &Bench<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
         name,
     } = bench.zke;
     let old = || -> Result<Option<Value>> {
-        let found = kubectl.get(namespace, &["statefulset", NAME])?;
+        let found = kubectl.get(namespace, &["statefulset", origin.set()])?;
         Ok(found.pointer("/metadata/generation").cloned())
     };
     let before = old()?;
@@ -178,7 +218,7 @@ fn follow(bench: &Bench<'_>) -> Result<()> {
     set(
         &mut manifest,
         "/spec/bootstrap",
-        json!({"fromEnsemble": {"statefulSet": NAME}}),
+        json!({"fromEnsemble": {"statefulSet": origin.set(), "clientPort": origin.client_port()}}),
     )?;
     // All clients come from one address.
     set(
@@ -186,15 +226,18 @@ fn follow(bench: &Bench<'_>) -> Result<()> {
         "/spec/config",
         json!({"maxClientCnxns": "0"}),
     )?;
-    kubectl.apply(namespace, &manifest)?;
+    match authority {
+        Some(authority) => follow_with_tls(bench, origin, authority, manifest)?,
+        None => drop(kubectl.apply(namespace, &manifest)?),
+    }
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let preview = wait_for("a preview without blockers", READY_LIMIT, || {
         plugin(bench, &["migrate", name, "--dry-run"]).map_err(|error| error.to_string())
     })?;
     for part in [
-        "zookeeper-2: server 3",
+        &format!("{}-2: server 3", origin.set()),
         ", leader, ZooKeeper 3.",
-        "zookeeper, zookeeper-headless",
+        &format!("{}, {}", origin.service(), origin.headless()),
     ] {
         ensure!(preview.contains(part), "no {part:?} in {preview}");
     }
@@ -204,8 +247,57 @@ fn follow(bench: &Bench<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Creates the ensemble with a certificate of the old CA. The preview names what the certificate lacks.
+fn follow_with_tls(
+    bench: &Bench<'_>,
+    origin: Origin,
+    authority: &Authority,
+    mut manifest: Value,
+) -> Result<()> {
+    let Zke {
+        kubectl,
+        namespace,
+        name,
+    } = bench.zke;
+    let pods_of = |service: &str| format!("*.{service}.{namespace}.svc.cluster.local");
+    let mut names = vec![pods_of(&format!("{name}-peers"))];
+    kubectl.apply(
+        namespace,
+        &stackable::secret(authority, SECRET, names.clone())?,
+    )?;
+    let tls =
+        json!({"client": {"mode": "Allow"}, "peer": {"mode": "Require"}, "secretName": SECRET});
+    set(&mut manifest, "/spec/tls", tls)?;
+    set(&mut manifest, "/spec/config/tickTime", json!("3000"))?;
+    kubectl.apply(namespace, &manifest)?;
+    bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
+    refused(
+        bench,
+        &["migrate", name, "--yes"],
+        "the switch cannot begin",
+    )?;
+    let blockers = bench
+        .zke
+        .get()?
+        .pointer("/status/migration/blockers")
+        .cloned();
+    let blockers = blockers.context("no blockers")?.to_string();
+    let old_pods = pods_of(&origin.headless());
+    for lacking in [&old_pods, &format!("name {}.", origin.service())] {
+        ensure!(blockers.contains(lacking), "no {lacking:?} in {blockers}");
+    }
+    names.push(old_pods);
+    names.extend(stackable::service_names(kubectl, namespace)?);
+    kubectl.apply(namespace, &stackable::secret(authority, SECRET, names)?)?;
+    // The kubelet takes up to two minutes to bring a changed Secret to a running pod.
+    kubectl.delete_pods(
+        namespace,
+        &[&format!("--selector=quorate.dev/ensemble={name}")],
+    )
+}
+
 /// There, back, and there again.
-fn switch(bench: &Bench<'_>) -> Result<()> {
+fn switch(bench: &Bench<'_>, origin: Origin) -> Result<()> {
     let go = |options: &[&str]| {
         let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
         let said = plugin(bench, &[&words[..], options].concat())?;
@@ -213,11 +305,11 @@ fn switch(bench: &Bench<'_>) -> Result<()> {
         anyhow::Ok(())
     };
     go(&[])?;
-    ensure!(old_servers(bench).is_err(), "the old servers run");
-    old_pods_are_refused(bench)?;
-    kubernetes_keeps_the_endpoints(bench, "orders-voter-")?;
+    ensure!(old_servers(bench, origin).is_err(), "the old servers run");
+    old_pods_are_refused(bench, origin)?;
+    kubernetes_keeps_the_endpoints(bench, origin, "orders-voter-")?;
     go(&["--back"])?;
-    kubernetes_keeps_the_endpoints(bench, "zookeeper-")?;
+    kubernetes_keeps_the_endpoints(bench, origin, origin.set())?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
         let preview = plugin(bench, &["migrate", bench.zke.name, "--dry-run"]);
         let preview = preview.map_err(|error| error.to_string())?;
@@ -227,11 +319,15 @@ fn switch(bench: &Bench<'_>) -> Result<()> {
 }
 
 /// The old client Service has three endpoints, all pods of this prefix. Only those of Kubernetes name their pod.
-fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, prefix: &str) -> Result<()> {
+fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, origin: Origin, prefix: &str) -> Result<()> {
+    // The new pods do not have its target port, so the operator keeps the endpoints.
+    if origin == Origin::Stackable {
+        return Ok(());
+    }
     let Zke {
         kubectl, namespace, ..
     } = bench.zke;
-    let selector = format!("--selector=kubernetes.io/service-name={NAME}");
+    let selector = format!("--selector=kubernetes.io/service-name={}", origin.service());
     let output = "--output=jsonpath={range .items[*].endpoints[*]}{.targetRef.name},{end}";
     let words = [
         "get",
@@ -250,22 +346,22 @@ fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, prefix: &str) -> Result<()>
 }
 
 /// Asks for each old pod as its StatefulSet would.
-fn old_pods_are_refused(bench: &Bench<'_>) -> Result<()> {
+fn old_pods_are_refused(bench: &Bench<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
     } = bench.zke;
-    let old = kubectl.get(namespace, &["statefulset", NAME])?;
+    let old = kubectl.get(namespace, &["statefulset", origin.set()])?;
     let create = |name: String| {
         kubectl.would_create(&json!({
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {"name": name, "namespace": namespace, "labels": {"statefulset.kubernetes.io/pod-name": name}},
-            "spec": {"containers": [{"name": NAME, "image": old.pointer("/spec/template/spec/containers/0/image")}]},
+            "spec": {"containers": [{"name": "zookeeper", "image": old.pointer("/spec/template/spec/containers/0/image")}]},
         }))
     };
     for ordinal in 0..SERVERS {
-        let answer =
-            create(format!("{NAME}-{ordinal}")).unwrap_or_else(|error| format!("{error:#}"));
+        let answer = create(format!("{}-{ordinal}", origin.set()))
+            .unwrap_or_else(|error| format!("{error:#}"));
         ensure!(
             answer.contains("orders has the vote of this server"),
             "{answer}"
@@ -275,7 +371,7 @@ fn old_pods_are_refused(bench: &Bench<'_>) -> Result<()> {
 }
 
 /// Ends the migration and deletes the old StatefulSet. Its Service goes on.
-fn finish(bench: &Bench<'_>, load: &Load) -> Result<()> {
+fn finish(bench: &Bench<'_>, origin: Origin, load: &Load) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
@@ -285,15 +381,21 @@ fn finish(bench: &Bench<'_>, load: &Load) -> Result<()> {
         bench,
         &["migrate", name, "--finish", "--yes", "--timeout-s", "180"],
     )?;
-    old_pods_are_refused(bench)?;
-    kubectl.run(&["delete", "statefulset", NAME, "--namespace", namespace])?;
+    old_pods_are_refused(bench, origin)?;
+    kubectl.run(&[
+        "delete",
+        "statefulset",
+        origin.set(),
+        "--namespace",
+        namespace,
+    ])?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let object = bench.zke.get()?;
     let members = object
         .pointer("/status/membership/lines")
         .context("no members")?;
     ensure!(
-        !members.to_string().contains(NAME),
+        !members.to_string().contains(origin.set()),
         "the members are {members}"
     );
     load.wait_more(100, READY_LIMIT)

@@ -110,7 +110,7 @@ fn lines(settings: impl Iterator<Item = (String, String)>) -> String {
 /// Everything but the revision and the members.
 fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     let mut settings: BTreeMap<&str, &str> = DEFAULTS.into();
-    settings.extend(tls::default(ensemble));
+    settings.extend(tls::defaults(ensemble));
     // In whichever spelling the user has the key: of two lines, servers would take this one.
     settings.retain(|key, _| setting(&ensemble.config, key).is_none());
     settings.extend(
@@ -203,7 +203,8 @@ fn push_line(text: &mut String, line: &str) {
 mod tests {
     use super::super::fingerprint;
     use super::*;
-    use crate::fixtures::valid;
+    use crate::fixtures::{valid, valid_from_ensemble};
+    use quorate_crd::ClientTlsMode;
 
     /// The page is what people and both programs go by: the server's tests hold it to the same list.
     #[test]
@@ -221,6 +222,22 @@ mod tests {
             .collect();
         keys.sort_unstable();
         assert_eq!(keys, RUNTIME_KEYS);
+    }
+
+    #[test]
+    fn the_client_port_accepts_tls_where_the_old_one_did() {
+        for (port, mode, expected) in [
+            (2282, ClientTlsMode::Allow, true),
+            (2181, ClientTlsMode::Allow, false),
+            (2282, ClientTlsMode::Disabled, false),
+            (2282, ClientTlsMode::Require, false),
+        ] {
+            let mut ensemble = valid_from_ensemble(3);
+            ensemble.migration.as_mut().unwrap().client_port = port;
+            ensemble.tls.client = mode;
+            let is_unified = text(&ensemble).contains("client.portUnification=true");
+            assert_eq!(is_unified, expected, "{port} {mode:?}");
+        }
     }
 
     /// The config hash and the fingerprint are those that earlier operators gave this ensemble.

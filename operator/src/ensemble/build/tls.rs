@@ -5,6 +5,7 @@ use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsMode};
 
 use super::config_map::is_earlier;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
 /// Where the Secret is mounted: as a whole directory, for the kubelet brings no renewal to single files.
@@ -35,9 +36,20 @@ pub(super) fn listener_ports(
     ports.filter(move |(name, _)| wanted == ListenerTls::Allow || *name == SECURE_CLIENT)
 }
 
-/// A setting that a user may override: with TLS, clients need no certificates of their own.
-pub(super) fn default(ensemble: &ValidatedEnsemble) -> Option<(&'static str, &'static str)> {
-    (ensemble.tls.client != ClientTlsMode::Disabled).then_some(("ssl.clientAuth", "none"))
+/// Settings that a user may override.
+pub(super) fn defaults(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'static str)> {
+    let mut settings = Vec::new();
+    if ensemble.tls.client != ClientTlsMode::Disabled {
+        settings.push(("ssl.clientAuth", "none"));
+    }
+    // The old Service leads both kinds of clients to one port, also after the migration.
+    let old = ensemble.migration.as_ref();
+    if ensemble.tls.client == ClientTlsMode::Allow
+        && old.is_some_and(MigrationSpec::has_unified_port)
+    {
+        settings.push(("client.portUnification", "true"));
+    }
+    settings
 }
 
 /// The settings of TLS; none without it, so that ensembles without it are not restarted for it.

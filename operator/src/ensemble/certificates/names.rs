@@ -32,7 +32,7 @@ fn forms(ensemble: &ValidatedEnsemble, service: &str) -> [String; 3] {
 }
 
 /// Whether one of the names is that of the host, or a wildcard for its first label.
-pub(super) fn covers(names: &BTreeSet<String>, host: &str) -> bool {
+pub(in crate::ensemble) fn covers(names: &BTreeSet<String>, host: &str) -> bool {
     let parent = host.split_once('.').map(|(_, parent)| parent);
     let wildcard = parent.map(|parent| format!("*.{parent}"));
     names.contains(host) || wildcard.is_some_and(|name| names.contains(&name))

@@ -13,7 +13,7 @@ use kube::{Client, ResourceExt};
 use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION};
 
 use crate::ensemble::error::{Called, ReconcileError};
-use crate::ensemble::observe::old_services::{OldService, old_services};
+use crate::ensemble::observe::old_services::{OldService, old_services, with_labels_of};
 use crate::ensemble::observe::pods::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
@@ -77,18 +77,20 @@ pub(super) async fn observe<M: Members>(
         let Some(pod) = pod.called("get an old pod")? else {
             return Ok(None);
         };
-        Ok(Some((id, old_pod(members, &pod, spec).await)))
+        Ok(Some(((id, old_pod(members, &pod, spec).await), pod)))
     };
     let pods = try_join_all(ensemble.founders().voters.into_iter().map(look)).await?;
+    let (pods, objects): (_, Vec<Pod>) = pods.into_iter().flatten().unzip();
     let found = set.as_ref().map(|set| old_set(set, ensemble));
     let may_serve =
         found.as_ref().is_some_and(|set| set.is_given) || ensemble.migrating().is_some();
     let template = set.as_ref().filter(|_| may_serve);
     let template = template.and_then(|set| Some(&set.spec.as_ref()?.template));
+    let template = template.map(|template| with_labels_of(template, &objects));
     Ok(OldEnsemble {
         set: found,
-        pods: pods.into_iter().flatten().collect(),
-        services: old_services(ensemble, spec, template, &services, slices),
+        pods,
+        services: old_services(ensemble, spec, template.as_ref(), &services, slices),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{PodTemplateSpec, Service, ServicePort};
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec, Service, ServicePort};
 use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
@@ -14,6 +14,12 @@ use crate::ensemble::validate::migration::MigrationSpec;
 
 /// Ports for clients with TLS: Apache's, Stackable's, Bitnami's.
 const SECURE_PORTS: [i32; 3] = [2281, 2282, 3181];
+
+/// Labels by which Kubernetes tells the pods of a StatefulSet apart.
+const LABELS_OF_ONE_POD: [&str; 2] = [
+    "statefulset.kubernetes.io/pod-name",
+    "apps.kubernetes.io/pod-index",
+];
 
 /// A Service of the old ensemble.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -70,6 +76,18 @@ impl Selector {
     pub fn was_reverted(&self, ensemble: &ValidatedEnsemble) -> bool {
         self.was_changed() && self.current != voter_labels(ensemble)
     }
+}
+
+/// The template with the labels that its pods got later. Stackable's Service for clients selects by such a label.
+pub(super) fn with_labels_of(template: &PodTemplateSpec, pods: &[Pod]) -> PodTemplateSpec {
+    let added = pods.iter().flat_map(|pod| pod.labels().clone());
+    let added = added.filter(|(key, _)| !LABELS_OF_ONE_POD.contains(&key.as_str()));
+    let mut template = template.clone();
+    let metadata = template.metadata.get_or_insert_default();
+    let mut labels: Labels = added.collect();
+    labels.extend(metadata.labels.take().unwrap_or_default());
+    metadata.labels = Some(labels);
+    template
 }
 
 /// The Services that select pods of this template, and those that did.
@@ -175,5 +193,28 @@ fn endpoint_port(port: &ServicePort, number: i32) -> EndpointPort {
         port: Some(number),
         protocol: Some("TCP".to_owned()),
         app_protocol: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_service_may_select_by_a_label_that_only_the_pods_have() {
+        let template = from_value(json!({"metadata": {"labels": {"app": "zk"}}})).unwrap();
+        let labels = json!({"mounted": "yes", LABELS_OF_ONE_POD[0]: "zk-0"});
+        let pods = [from_value(json!({"metadata": {"labels": labels}})).unwrap()];
+        let template = with_labels_of(&template, &pods);
+        for (selector, expected) in [
+            (json!({"app": "zk", "mounted": "yes"}), true),
+            (json!({"mounted": "no"}), false),
+            (json!({LABELS_OF_ONE_POD[0]: "zk-0"}), false),
+        ] {
+            let service = from_value(json!({"spec": {"selector": selector}})).unwrap();
+            assert_eq!(selects(&service, &template), expected, "{selector}");
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! stopped. An id leaves `moved` only after its new server has said, for the present spec, that the old one may start.
 
 mod conditions;
+mod tls;
 mod voters;
 
 use std::collections::BTreeSet;

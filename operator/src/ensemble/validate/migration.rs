@@ -10,6 +10,9 @@ use crate::ensemble::membership::Membership;
 /// Longest name of a StatefulSet whose pods have DNS names.
 const SET_NAME_LEN_MAX: usize = 61;
 
+/// Stackable's port for clients, which accepts them with and without TLS.
+const UNIFIED_PORT: u16 = 2282;
+
 /// The migration that is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MigrationSpec {
@@ -44,6 +47,11 @@ impl MigrationSpec {
             stage,
             record: record.cloned(),
         })
+    }
+
+    /// Whether the old client port also accepts TLS.
+    pub fn has_unified_port(&self) -> bool {
+        self.client_port == UNIFIED_PORT
     }
 
     /// Name of the pod of an old server.

@@ -2,6 +2,7 @@
 //! crash and lose their disks.
 
 mod tables;
+mod tls;
 
 use std::collections::BTreeMap;
 

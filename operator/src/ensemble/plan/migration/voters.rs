@@ -6,7 +6,7 @@ use quorate_crd::{
     MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer,
 };
 
-use super::Next;
+use super::{Next, tls};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::quorum::{followed, report_of};
 use crate::ensemble::plan::{Place, Step};
@@ -126,7 +126,10 @@ impl<'a> Voters<'a> {
         let problem = report.problem.as_ref()?;
         let never_joined = report_of(self.observed, id).is_some_and(MemberReport::is_blank);
         let remedy = match never_joined {
-            true => "; if this stays, let it reach the ports 2888 and 3888 of the old pods",
+            true => {
+                "; if this stays, let it reach the ports 2888 and 3888 of the old pods, and check that both sides \
+                 agree on TLS between servers and trust each other's CA"
+            }
             false => "",
         };
         Some(format!("{pod} cannot vote: {problem}{remedy}"))
@@ -192,6 +195,10 @@ impl<'a> Voters<'a> {
                 "StatefulSet {name} deletes the volumes of stopped pods; set its \
                  persistentVolumeClaimRetentionPolicy.whenScaled to Retain"
             ));
+        }
+        // Later they would leave the votes half moved, or close the way back.
+        if self.moved.is_empty() {
+            obstacles.extend(tls::obstacles(self.ensemble, self.spec, self.observed));
         }
         if !set.is_given {
             obstacles.push(format!(

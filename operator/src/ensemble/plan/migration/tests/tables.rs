@@ -17,7 +17,7 @@ const ALL: &[u8] = &[1, 2, 3];
 type Change = fn(Observed) -> Observed;
 
 /// Three voters, led by 2, of which these have moved; the operator has looked once.
-fn moved(ids: &[u8], stage: MigrationStage) -> World {
+pub(super) fn moved(ids: &[u8], stage: MigrationStage) -> World {
     let mut world = World::new(3, 2);
     for id in ids {
         world.set.ids.remove(id);
@@ -33,7 +33,7 @@ fn moved(ids: &[u8], stage: MigrationStage) -> World {
     world
 }
 
-fn planned(world: &World, change: impl Fn(Observed) -> Observed) -> Plan {
+pub(super) fn planned(world: &World, change: impl Fn(Observed) -> Observed) -> Plan {
     crate::ensemble::plan::plan(&world.ensemble, &change(world.observe()), now())
 }
 

@@ -1,0 +1,158 @@
+//! What is special in the arrangement of Stackable's operators: TLS between the servers with a certificate for each
+//! pod, one client port with and without TLS, and a Service that selects by a label which pods get after they start.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use serde_json::{Map, Value, json};
+
+use super::{Origin, SERVERS};
+use crate::kube::authority::Authority;
+use crate::kube::{Kubectl, connect};
+
+const ORIGIN: Origin = Origin::Stackable;
+
+/// The Secret with the certificates of the old pods.
+const SECRET: &str = "old-certificates";
+
+const LIFETIME: Duration = Duration::from_hours(24 * 90);
+
+/// The label of the pods that have mounted the volume of the listener.
+const MOUNTED: &str = "listener.stackable.tech/mnt.0123456789abcdef";
+
+/// Between two looks for pods without that label.
+const LABEL_POLL: Duration = Duration::from_secs(1);
+
+/// Lines of `zoo.cfg`.
+pub(super) const SETTINGS: [&str; 16] = [
+    "tickTime=3000",
+    "initLimit=5",
+    "syncLimit=2",
+    "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+    "authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
+    "clientPort=2282",
+    "client.portUnification=true",
+    "ssl.clientAuth=none",
+    "ssl.hostnameVerification=true",
+    "ssl.keyStore.location=/tls/service.pem",
+    "ssl.trustStore.location=/tls/ca.pem",
+    "sslQuorum=true",
+    "ssl.quorum.clientAuth=need",
+    "ssl.quorum.hostnameVerification=true",
+    "ssl.quorum.keyStore.location=/data/pod.pem",
+    "ssl.quorum.trustStore.location=/tls/ca.pem",
+];
+
+/// Lines of the pod's script: its own certificate, and short DNS caches at each start.
+pub(super) const BEFORE_JAVA: &str = "cp /tls/$HOSTNAME.pem /data/pod.pem\n\
+    first='-Dsun.net.inetaddr.ttl=5 -Dsun.net.inetaddr.negative.ttl=0'\n";
+
+/// The specs of the Services by their names. Only one has the client port.
+pub(super) fn services() -> Vec<(String, Value)> {
+    let port = |name: &str, port: u16| json!({"name": name, "port": port});
+    let for_peers = [port("zk-leader", 2888), port("zk-election", 3888)];
+    let for_clients = json!({
+        "selector": {MOUNTED: ORIGIN.service()},
+        "publishNotReadyAddresses": true,
+        "ports": [port("zk", ORIGIN.client_port())],
+    });
+    vec![
+        (ORIGIN.headless(), ORIGIN.headless_spec(&for_peers)),
+        (
+            format!("{}-metrics", ORIGIN.set()),
+            ORIGIN.headless_spec(&[port("metrics", 7000)]),
+        ),
+        (ORIGIN.service().to_owned(), for_clients),
+    ]
+}
+
+/// The names by which clients know the Service. Those of the tests use its address.
+pub(in crate::kube) fn service_names(kubectl: &Kubectl, namespace: &str) -> Result<Vec<String>> {
+    let name = ORIGIN.service();
+    let address = connect::service(kubectl, namespace, name, ORIGIN.client_port())?;
+    Ok(vec![
+        format!("{name}.{namespace}.svc.cluster.local"),
+        address.ip().to_string(),
+    ])
+}
+
+/// Creates the Secret of the old pods, and returns the CA.
+pub(super) fn create_certificates(kubectl: &Kubectl, namespace: &str) -> Result<Authority> {
+    let authority = Authority::new()?;
+    let key_store = |names| -> Result<Value> {
+        let (certificate, key) = authority.sign(names, Duration::ZERO, LIFETIME)?;
+        Ok((key + &certificate).into())
+    };
+    let mut files = Map::new();
+    files.insert("ca.pem".to_owned(), authority.pem.clone().into());
+    files.insert(
+        "service.pem".to_owned(),
+        key_store(service_names(kubectl, namespace)?)?,
+    );
+    for ordinal in 0..SERVERS {
+        let names = vec![ORIGIN.host(namespace, ordinal)];
+        files.insert(format!("{}-{ordinal}.pem", ORIGIN.set()), key_store(names)?);
+    }
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "stringData": files});
+    kubectl.apply(namespace, &secret)?;
+    Ok(authority)
+}
+
+/// The Secret `name` for the new servers, with these names.
+pub(in crate::kube) fn secret(
+    authority: &Authority,
+    name: &str,
+    names: Vec<String>,
+) -> Result<Value> {
+    authority.secret(name, names, Duration::ZERO, LIFETIME)
+}
+
+/// Gives the pods their certificates, and a probe that passes once they serve.
+pub(super) fn arrange(set: &mut Value) -> Result<()> {
+    let mut push = |list: &str, item: Value| {
+        let list = set.pointer_mut(&format!("/spec/template/spec/{list}"));
+        list.and_then(Value::as_array_mut)
+            .map(|list| list.push(item))
+            .context("no such list")
+    };
+    push(
+        "volumes",
+        json!({"name": "tls", "secret": {"secretName": SECRET}}),
+    )?;
+    push(
+        "containers/0/volumeMounts",
+        json!({"name": "tls", "mountPath": "/tls"}),
+    )?;
+    let probe = set.pointer_mut("/spec/template/spec/containers/0/readinessProbe");
+    let serves = "exec 9<>/dev/tcp/127.0.0.1/2282; echo srvr >&9; grep -q ^Mode <&9";
+    *probe.context("no probe")? = json!({"exec": {"command": ["/bin/bash", "-c", serves]}, "periodSeconds": 2, "timeoutSeconds": 2});
+    Ok(())
+}
+
+/// Does `work`, and meanwhile labels each old pod that appears, as the driver of the listener's volumes does.
+pub(in crate::kube) fn with_listener<T>(
+    kubectl: &Kubectl,
+    namespace: &str,
+    work: impl FnOnce() -> Result<T>,
+) -> Result<T> {
+    let selector = format!("--selector=app={},!{MOUNTED}", ORIGIN.set());
+    let label = format!("{MOUNTED}={}", ORIGIN.service());
+    let words = ["label", "pods", &selector, &label, "--namespace", namespace];
+    let (working, done) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        let labelling = scope.spawn(move || {
+            while done.recv_timeout(LABEL_POLL) == Err(RecvTimeoutError::Timeout) {
+                kubectl.run(&words)?;
+            }
+            anyhow::Ok(())
+        });
+        let worked = work();
+        drop(working);
+        labelling
+            .join()
+            .map_err(|_| anyhow!("the labelling panicked"))??;
+        worked
+    })
+}
