@@ -234,7 +234,9 @@ spec:
                     properties:
                       clientPort:
                         default: 2181
-                        description: The port of its pods for clients without TLS. The operator sends `srvr` to it.
+                        description: |-
+                          The port of its pods for clients without TLS. The operator sends `srvr` to it. Stackable's 2282 is taken to
+                          accept TLS, too.
                         format: int32
                         maximum: 65535.0
                         minimum: 1.0
