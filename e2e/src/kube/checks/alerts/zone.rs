@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use serde_json::Value;
 
 use super::{Watch, nothing_lost};
 use crate::cluster::{Node, foreign_kubeconfig, network};
@@ -10,6 +11,8 @@ use crate::kube::checks::losses::victim;
 use crate::kube::checks::observers::{with_observers, zones};
 use crate::kube::checks::{Bench, READY_LIMIT, as_before};
 use crate::kube::load::Load;
+use crate::kube::zke::condition;
+use crate::peers::wait_for;
 
 /// One, since each of its writes is read from each pod at the end.
 const WRITERS: usize = 1;
@@ -43,6 +46,7 @@ pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> 
     let watch = Watch::start(bench)?;
     let load = Load::start(bench.service()?, "/zone-cut", WRITERS)?;
     let node = victim(bench, true)?;
+    let voter = bench.zke.leader_pod()?;
     let zone = node.zone();
     let at_risk = watch.expected("ZkQuorumAtRisk", "warning", &[]);
     let empty = watch.expected("ZkObserverZoneEmpty", "warning", &[("zone", &zone)]);
@@ -58,6 +62,7 @@ pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> 
     let writes = nothing_lost(bench, load)?;
     watch.nothing_but(&ALONG)?;
     as_before(bench)?;
+    spread_again(bench, &voter)?;
     Ok(format!(
         "the leader's zone {zone} was cut off: ZkQuorumAtRisk fired after {:.0} s and ended {:.0} s after it was \
          back, ZkObserverZoneEmpty {:.0} s and {:.0} s; {writes}",
@@ -66,4 +71,20 @@ pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> 
         empty_fired.as_secs_f32(),
         empty_ended.as_secs_f32()
     ))
+}
+
+/// Kubernetes has evicted the voter. Its volume belongs to no zone, so it may have come back in another one, which
+/// would make an alert fire in later checks.
+fn spread_again(bench: &Bench<'_>, voter: &str) -> Result<()> {
+    let zke = &bench.zke;
+    zke.kubectl.delete_pods(zke.namespace, &[voter])?;
+    wait_for("a voter in each zone", READY_LIMIT, || {
+        let object = zke.get().map_err(|error| error.to_string())?;
+        let spread = condition(&object, "ZoneFaultTolerant");
+        match spread.and_then(|c| c.get("status")).and_then(Value::as_str) {
+            Some("True") => Ok(()),
+            _ => Err(format!("{spread:?}")),
+        }
+    })?;
+    zke.wait_ready(bench.progress, READY_LIMIT)
 }
