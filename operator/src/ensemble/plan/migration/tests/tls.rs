@@ -12,7 +12,7 @@ const OLD_PODS: &str = "*.zookeeper-headless.default.svc.cluster.local";
 const OLD_SERVICE: &str = "zookeeper.default.svc.cluster.local";
 
 fn world(moved_ids: &[u8], old_port: u16, client: ClientTlsMode, peer: PeerTlsMode) -> World {
-    let mut world = moved(moved_ids, MigrationStage::Switch);
+    let mut world = moved(moved_ids, MigrationStage::Follow);
     world.spec().client_port = old_port;
     (world.ensemble.tls.client, world.ensemble.tls.peer) = (client, peer);
     world
@@ -70,7 +70,7 @@ fn clients_with_tls_are_not_locked_out() {
     assert_eq!(
         blockers(&plain(&[3]), &[], 2181),
         [""; 0],
-        "a switch that has begun goes on"
+        "the way back is open"
     );
 
     let allowing = |old_port| world(&[], old_port, ClientTlsMode::Allow, PeerTlsMode::Disabled);
