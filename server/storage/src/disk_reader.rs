@@ -9,10 +9,11 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use rustix::fs::OFlags;
+use rustix::io::{pread, retry_on_intr};
 
 /// Offsets, lengths and places in memory are multiples of this: enough for every usual disk.
 const UNIT: usize = 4096;
@@ -69,15 +70,8 @@ impl DiskReader {
     fn fill(&mut self) -> io::Result<()> {
         let chunk = self.aligned..self.aligned + CHUNK_LEN;
         let chunk = self.room.get_mut(chunk).unwrap_or_default();
-        let got = loop {
-            match self.file.read_at(chunk, self.next) {
-                // #[gamma::skip(match_guard, relational, reason = "no test can interrupt a read of the disk")]
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                other => break other?,
-            }
-        };
+        let got = retry_on_intr(|| pread(&self.file, &mut *chunk, self.next))?;
         // Only the end of a file stands inside of a unit.
-        // #[gamma::skip(logical.or_to_and, reason = "only some file systems refuse the next, unaligned read")]
         self.ended = got == 0 || got % UNIT != 0;
         self.next += got as u64;
         self.ready = self.aligned..self.aligned + got;
@@ -131,6 +125,8 @@ mod tests {
             std::fs::write(&path, &content).unwrap();
             for offset in [0, 1, 511, UNIT, UNIT + 9, CHUNK_LEN - 1, len, len + UNIT] {
                 let mut reader = DiskReader::open(&path, offset as u64).unwrap().unwrap();
+                // Some file systems would refuse the next, unaligned read.
+                assert!(reader.ended || len != UNIT + 1, "from {offset}");
                 let mut found = Vec::new();
                 reader.read_to_end(&mut found).unwrap();
                 let expected = content.get(offset..).unwrap_or_default();

@@ -250,7 +250,6 @@ impl Fs for StdFs {
     }
 
     fn check_writable(&self, dir: &Path) -> io::Result<()> {
-        // #[gamma::skip(bitwise, reason = "tests may run as root, who may write everywhere")]
         Ok(rustix::fs::access(dir, Access::WRITE_OK | Access::EXEC_OK)?)
     }
 

@@ -23,7 +23,6 @@ pub fn open_snapshot(path: &Path) -> io::Result<File> {
     let file = File::open(path)?;
     match file.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Err(io::ErrorKind::NotFound.into()),
-        // #[gamma::skip(match_guard.always_false, reason = "only in a race with a purge")]
         Ok(()) if file.metadata()?.nlink() == 0 => Err(io::ErrorKind::NotFound.into()),
         // Where there are no locks, nothing shrinks.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
@@ -75,6 +74,7 @@ fn shrink(file: &File) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd;
     use std::path::PathBuf;
 
     use super::*;
@@ -127,6 +127,17 @@ mod tests {
         let shrinking = File::open(&path).unwrap();
         shrinking.lock().unwrap();
         let refused = open_snapshot(&path).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_file_that_is_purged_while_it_is_opened_is_not_backed_up() {
+        let (_directory, path) = snapshot(2 * STEP);
+        let opened = File::open(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        let nameless = format!("/proc/self/fd/{}", opened.as_raw_fd());
+        File::open(&nameless).unwrap();
+        let refused = open_snapshot(Path::new(&nameless)).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::NotFound);
     }
 

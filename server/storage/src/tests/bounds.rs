@@ -139,6 +139,18 @@ fn the_watermark_follows_after_a_quarter_of_a_megabyte() {
 }
 
 #[test]
+fn a_file_may_end_before_the_length_of_a_record() {
+    let fs = MemFs::default();
+    log_that_ends_at(&fs, 512);
+    fs.put(LOG, &[&fs.get(LOG)[..512], &[0, 0, 0, 0, 1]].concat());
+    let torn = start(&fs, config()).unwrap().1.torn_tail.unwrap();
+    assert_eq!(
+        (torn.offset, torn.why),
+        (512, "the file ends inside a record")
+    );
+}
+
+#[test]
 fn a_torn_write_may_reach_80_megabytes() {
     for (reach, is_torn) in [(80 << 20, true), ((80 << 20) + 1, false)] {
         let fs = MemFs::default();

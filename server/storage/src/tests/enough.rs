@@ -89,6 +89,15 @@ fn what_is_damaged_below_the_snapshot_is_in_nobodys_way() {
 }
 
 #[test]
+fn a_record_that_comes_twice_is_refused_below_the_snapshot_too() {
+    let fs = disk();
+    let raw = fs.get(LOG1);
+    fs.put(LOG1, &[&raw[..record(1)], &raw[record(0)..]].concat());
+    let said = start(&fs, config()).map(drop).unwrap_err().to_string();
+    assert!(said.contains("0x100000001 follows"), "{said}");
+}
+
+#[test]
 fn a_log_from_the_first_transaction_on_is_enough_when_somebody_says_so() {
     let trusting = StorageConfig {
         trust_log_alone: true,

@@ -80,3 +80,11 @@ fn an_interrupted_read_goes_on_and_a_failed_one_does_not() {
     ]);
     assert!(fill(&mut fails, &mut out).is_err());
 }
+
+/// Even root cannot enter a file.
+#[test]
+fn what_cannot_be_entered_is_no_writable_directory() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let refused = StdFs.check_writable(file.path()).unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
+}

@@ -40,7 +40,6 @@ pub(crate) fn header(end: u64) -> [u8; HEADER_LEN] {
 
 /// The field at [`WATERMARK_AT`].
 pub(crate) fn watermark_field(end: u64) -> [u8; 8] {
-    // #[gamma::skip(arith.sub_to_div, reason = "no log has 16 TB")]
     let pages = u32::try_from(end / PAGE_LEN).unwrap_or(u32::MAX - 1);
     let number = u64::from(pages + 1);
     (number << 32 | number).to_be_bytes()
@@ -167,6 +166,7 @@ mod tests {
     #[test]
     fn a_watermark_is_never_beyond_what_was_durable() {
         assert_eq!(watermark(&header(0)), Some(0));
+        assert!(watermark(&header(u64::MAX)) > Some(1 << 43));
         assert_eq!(watermark(&header(3 * PAGE_LEN + 9)), Some(3 * PAGE_LEN));
         assert_eq!(watermark(b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0"), None);
         let (old, new) = (

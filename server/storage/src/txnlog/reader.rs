@@ -112,7 +112,6 @@ impl<F: Fs> LogReader<F> {
         if got == 0 {
             return Ok(self.end(None));
         }
-        // #[gamma::skip(relational.lt_to_gt, reason = "only says more exactly what was torn")]
         if got < prefix.len() {
             let torn = prefix.iter().any(|b| *b != 0);
             return Ok(self.end(torn.then_some("the file ends inside a record")));

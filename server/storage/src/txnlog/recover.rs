@@ -227,7 +227,6 @@ impl<F: Fs> LogChain<F> {
             let why = format!("{zxid} cannot follow {}", self.last());
             return Err(StorageError::corrupt(&file, offset, why));
         }
-        // #[gamma::skip(relational.le_to_lt, reason = "only a repeated record that the snapshot covers")]
         if self.last.is_some_and(|last| zxid <= last) {
             let why = format!("{zxid} follows {}", self.last());
             return Err(StorageError::corrupt(&file, offset, why));
