@@ -469,14 +469,20 @@ fn suspended_requests_outlast_several_epochs() {
     assert!(c.status(1).epoch.0 > 3);
 }
 
-#[test]
-fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
+/// Three members whose epochs end after so many zxids.
+fn with_epochs_of(zxids: u32) -> Cluster {
     let mut c = Cluster::new(THREE);
-    c.roll_over_at = 8;
+    c.roll_over_at = zxids;
     for sid in [1, 2, 3] {
         c.start(sid);
     }
     c.run(3000);
+    c
+}
+
+#[test]
+fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
+    let mut c = with_epochs_of(8);
     c.trace.clear();
     let (conn, _) = c.connect(1, None);
     for xid in 1..=20 {
@@ -491,12 +497,7 @@ fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
 /// One acknowledgement commits the session and ends the epoch.
 #[test]
 fn a_request_behind_the_connect_outlives_the_epoch_that_its_session_used_up() {
-    let mut c = Cluster::new(THREE);
-    c.roll_over_at = 2;
-    for sid in [1, 2, 3] {
-        c.start(sid);
-    }
-    c.run(3000);
+    let mut c = with_epochs_of(2);
     c.connect(1, None);
     let conn = c.begin_to_connect(3, None);
     c.send(3, conn, 1, create("/a", 0));
