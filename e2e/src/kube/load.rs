@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -90,18 +91,19 @@ impl Load {
 
     /// The longest time without an acknowledgement since `from`.
     pub(super) fn longest_gap_since(&self, from: Instant) -> Duration {
-        let times = self
-            .record
-            .lock()
-            .map(|r| r.times.clone())
-            .unwrap_or_default();
-        let mut last = from;
-        let mut longest = Duration::ZERO;
-        for at in times.into_iter().filter(|at| *at >= from) {
-            longest = longest.max(at.duration_since(last));
-            last = at;
-        }
-        longest.max(last.elapsed())
+        let pauses = self.pauses_since(from).into_iter();
+        let lengths = pauses.map(|pause| pause.end - pause.start);
+        lengths.max().unwrap_or_default()
+    }
+
+    /// The times without an acknowledgement, from `from` until the present.
+    pub(super) fn pauses_since(&self, from: Instant) -> Vec<Range<Instant>> {
+        let record = self.record.lock();
+        let mut times = record.map(|r| r.times.clone()).unwrap_or_default();
+        times.retain(|at| *at >= from);
+        let starts = [from].into_iter().chain(times.clone());
+        let ends = times.into_iter().chain([Instant::now()]);
+        starts.zip(ends).map(|(start, end)| start..end).collect()
     }
 
     /// Stops the writers and gives what was acknowledged.

@@ -1,10 +1,10 @@
 //! A running ensemble of Apache ZooKeeper becomes a `ZkEnsemble`, while clients write, watch and lock through its
 //! Service.
 
+mod kills;
+
 use std::fs;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -12,8 +12,6 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::backups::with_name;
-use super::faults::delete_by_force;
-use super::operators::operator_pods;
 use super::plugin::{plugin, refused};
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
@@ -23,19 +21,13 @@ use crate::kube::lock::Lock;
 use crate::kube::locks::Locks;
 use crate::kube::old_ensemble::{OldEnsemble, Origin, SERVERS, stackable};
 use crate::kube::zke::Zke;
-use crate::kube::{OPERATOR_NAMESPACE, connect, install};
+use crate::kube::{connect, install};
 use crate::peers::{Client, apache, tree, wait_for};
-
-/// Longest time without a write, where nothing fails.
-const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 const SESSION: Duration = Duration::from_secs(10);
 
 /// The Secret with the certificate of the new servers.
 const SECRET: &str = "orders-certificate";
-
-/// Between two looks whether a fault is due.
-const FAULT_POLL: Duration = Duration::from_millis(200);
 
 /// Faults that a migration there, back and there again has at least.
 const FAULTS_MIN: usize = 10;
@@ -147,17 +139,18 @@ fn migrate(
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
     let moved = follow(bench, origin, authority).and_then(|()| match course {
-        Course::WithFaults => with_faults(bench, || switch(bench, origin)),
-        Course::ThereAndBack => switch(bench, origin).map(|()| 0),
+        Course::WithFaults => kills::during(bench, || switch(bench, origin)),
+        Course::ThereAndBack => switch(bench, origin).map(|()| Vec::new()),
     });
-    let ended = moved.and_then(|faults| finish(bench, origin, &load).map(|()| faults));
-    let gap = load.longest_gap_since(began);
+    let ended = moved.and_then(|kills| finish(bench, origin, &load).map(|()| kills));
+    let pauses = load.pauses_since(began);
     let written = load.finish()?;
-    let faults = ended?;
+    let kills = ended?;
+    let apart = kills::judge(&pauses, &kills)?;
+    let faults = kills.len();
     let turns = lock.finish()?;
     let others = locks.finish();
-    let others = others.with_context(|| format!("writes were at most {gap:?} apart"))?;
-    ensure!(faults > 0 || gap < GAP_LIMIT, "no write for {gap:?}");
+    let others = others.with_context(|| format!("writes were {apart}"))?;
     ensure!(
         course != Course::WithFaults || faults >= FAULTS_MIN,
         "only {faults} faults"
@@ -171,9 +164,8 @@ fn migrate(
     }
     refused(bench, &["migrate", name, "--back", "--yes"], "is finished")?;
     Ok(format!(
-        "{} writes, at most {} ms apart; {others}, ours {turns}; {faults} faults",
-        written.len(),
-        gap.as_millis()
+        "{} writes, {apart}; {others}, ours {turns}; {faults} faults",
+        written.len()
     ))
 }
 
@@ -399,60 +391,4 @@ fn finish(bench: &Bench<'_>, origin: Origin, load: &Load) -> Result<()> {
         "the members are {members}"
     );
     load.wait_more(100, READY_LIMIT)
-}
-
-/// Does `work`, and at each new state of the migration kills the operators, or every third time the leader. Returns how
-/// often.
-fn with_faults(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Result<usize> {
-    let is_done = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let faults = scope.spawn(|| {
-            let (mut seen, mut faults) = (Vec::new(), 0);
-            while !is_done.load(Ordering::Relaxed) {
-                thread::sleep(FAULT_POLL);
-                let object = bench.zke.get()?;
-                let at = |pointer: &str| object.pointer(pointer).cloned().unwrap_or_default();
-                let members = at("/status/migration/oldServers")
-                    .as_array()
-                    .map_or(0, Vec::len);
-                let state = at("/status/migration/state");
-                let point = (
-                    at("/metadata/generation"),
-                    at("/status/migration/moved"),
-                    members,
-                );
-                if (state != "Switching" && state != "RollingBack") || seen.contains(&point) {
-                    continue;
-                }
-                seen.push(point);
-                faults += 1;
-                kill(
-                    bench,
-                    at("/status/leader/pod")
-                        .as_str()
-                        .filter(|_| faults % 3 == 0),
-                )?;
-            }
-            Ok(faults)
-        });
-        let worked = work();
-        is_done.store(true, Ordering::Relaxed);
-        let faults = faults.join().map_err(|_| anyhow!("the faults panicked"))?;
-        worked.and(faults)
-    })
-}
-
-/// Kills this leader, or else the operators.
-fn kill(bench: &Bench<'_>, leader: Option<&str>) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
-    bench
-        .progress
-        .say(format!("killing {}", leader.unwrap_or("the operators")));
-    let Some(pod) = leader else {
-        return delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?);
-    };
-    // Not by force, which would let two servers of one id run at once.
-    let options = ["--grace-period=1", "--wait=false", "--ignore-not-found"];
-    let words = ["delete", "pod", pod, "--namespace", bench.zke.namespace];
-    kubectl.run(&[&words[..], &options].concat()).map(drop)
 }
