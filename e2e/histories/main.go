@@ -136,18 +136,18 @@ var model = porcupine.Model{
 	DescribeState:     func(state interface{}) string { return fmt.Sprintf("%+v", state) },
 }
 
-// verdict is what is printed about a file.
-type verdict struct {
+// checkResult is what is printed about a file.
+type checkResult struct {
 	File       string   `json:"file"`
 	Operations int      `json:"operations"`
 	Open       int      `json:"open"`
 	Keys       int      `json:"keys"`
-	Verdict    string   `json:"verdict"`
+	Outcome    string   `json:"outcome"`
 	Bad        []string `json:"bad,omitempty"`
 }
 
-func check(path string, timeout time.Duration, picture string) (verdict, error) {
-	v := verdict{File: path}
+func check(path string, timeout time.Duration, picture string) (checkResult, error) {
+	v := checkResult{File: path}
 	history, err := read(path)
 	if err != nil {
 		return v, err
@@ -161,7 +161,7 @@ func check(path string, timeout time.Duration, picture string) (verdict, error) 
 	parts := byKey(history)
 	v.Keys = len(parts)
 	result := porcupine.CheckOperationsTimeout(model, history, timeout)
-	v.Verdict = map[porcupine.CheckResult]string{
+	v.Outcome = map[porcupine.CheckResult]string{
 		porcupine.Ok: "linearizable", porcupine.Illegal: "not linearizable", porcupine.Unknown: "unknown",
 	}[result]
 	if result == porcupine.Ok {
@@ -230,7 +230,7 @@ func main() {
 			os.Exit(2)
 		}
 		fmt.Println(string(out))
-		switch v.Verdict {
+		switch v.Outcome {
 		case "not linearizable":
 			code = 1
 		case "unknown":

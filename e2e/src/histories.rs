@@ -10,7 +10,6 @@
 mod check;
 mod client;
 mod examples;
-mod links;
 mod nemesis;
 mod record;
 
@@ -25,15 +24,12 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use tempfile::TempDir;
 
-use crate::faults::kill_loop;
-use crate::faults::random::Random;
-use crate::mixed::Mix;
-use crate::mixed::network::Network;
-use crate::peers::{Ensemble, Settings, wait_for};
+use crate::lab::links::Links;
+use crate::lab::{self, Lab, Mix};
+use crate::peers::{Settings, wait_for};
 use crate::progress::Progress;
 use check::Checker;
 use client::{Recorder, Shared};
-use links::Links;
 use nemesis::{Counts, Nemesis};
 use record::Operation;
 
@@ -111,13 +107,13 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<Summary> {
     let mut summary = Summary::default();
     for (n, (mix, hold)) in (1..).zip(plans) {
         let end = Instant::now() + share;
-        let mut trial = Trial {
+        let trial = Trial {
             progress,
             checker: &checker,
             mix,
             hold,
             scratch: scratch.path(),
-            random: Random::new(arguments.seed.wrapping_mul(1000).wrapping_add(n)),
+            seed: arguments.seed.wrapping_mul(1000).wrapping_add(n),
         };
         let outcome = trial.run(end, &mut summary);
         if outcome.is_err() {
@@ -155,14 +151,11 @@ struct Trial<'a> {
     mix: &'a Mix,
     hold: bool,
     scratch: &'a Path,
-    random: Random,
+    seed: u64,
 }
 
 impl Trial<'_> {
-    fn run(&mut self, end: Instant, summary: &mut Summary) -> Result<()> {
-        let kinds = self.mix.kinds();
-        let network = Network::create(u8::try_from(kinds.len())?)?;
-        let mut links = Links::new(&network)?;
+    fn run(&self, end: Instant, summary: &mut Summary) -> Result<()> {
         // Whoever asks to transfer the leadership comes from loopback.
         let mut extra = vec![
             "snapCount=2000",
@@ -178,51 +171,38 @@ impl Trial<'_> {
             in_memory: true,
             ..Settings::default()
         };
-        let mut ensemble = Ensemble::placed(&kinds, &settings, |server| {
-            server.live_in(network.namespace(server.id), network.address(server.id));
-            server.observer = !self.mix.is_voter(server.id);
-        })?;
-        ensemble.start_all()?;
-        ensemble.wait_serving()?;
-        let mut round = 0;
-        while Instant::now() < end || round == 0 {
-            round += 1;
-            let until = end.min(Instant::now() + ROUND);
-            let done = self.round(&mut ensemble, &network, &mut links, (round, until), summary);
-            if let Err(error) = done {
-                for server in &mut ensemble.servers {
-                    if server.is_started() {
-                        server.kill()?;
-                    }
-                }
-                let kept = ensemble.keep();
-                return Err(error.context(format!("round {round}, kept {}", kept.display())));
+        Lab::in_network(self.mix, &settings, self.seed)?.run(|lab| {
+            let mut links = Links::new(lab.network()?)?;
+            lab.start_servers()?;
+            let mut round = 0;
+            while Instant::now() < end || round == 0 {
+                round += 1;
+                let until = end.min(Instant::now() + ROUND);
+                self.round(lab, &mut links, (round, until), summary)
+                    .with_context(|| format!("round {round}"))?;
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn round(
-        &mut self,
-        ensemble: &mut Ensemble,
-        network: &Network,
+        &self,
+        lab: &mut Lab,
         links: &mut Links,
         (round, until): (usize, Instant),
         summary: &mut Summary,
     ) -> Result<()> {
-        let limit = *self.random.choose(&CLIENT_LIMITS).context("no limits")?;
-        let shared = Arc::new(Shared::new(ensemble.addresses(), round, limit));
+        let limit = *lab.random.choose(&CLIENT_LIMITS).context("no limits")?;
+        let shared = Arc::new(Shared::new(lab.ensemble.addresses(), round, limit));
         let mut threads = Vec::new();
         for n in 0..CLIENTS {
             let at = n.checked_rem(shared.addresses.len()).unwrap_or_default();
-            let recorder = Recorder::new(shared.clone(), at, self.random.next_u64());
+            let recorder = Recorder::new(shared.clone(), at, lab.random.next_u64());
             threads.push(thread::spawn(move || recorder.run()));
         }
         let mut nemesis = Nemesis {
-            ensemble,
-            network,
+            lab,
             links,
-            random: &mut self.random,
             counts: &mut summary.faults,
             scenario: Vec::new(),
             began: shared.began,
@@ -237,24 +217,24 @@ impl Trial<'_> {
             operations.extend(joined?);
         }
         answered?;
-        operations.extend(self.read_everywhere(&shared)?);
+        operations.extend(Self::read_everywhere(lab, &shared)?);
         self.check(round, operations, &scenario, summary)?;
-        kill_loop::equal_digests(ensemble)
+        lab::check::equal_digests(&lab.ensemble)
     }
 
     /// Every server shows every node as it must be in the end.
-    fn read_everywhere(&mut self, shared: &Arc<Shared>) -> Result<Vec<Operation>> {
+    fn read_everywhere(lab: &mut Lab, shared: &Arc<Shared>) -> Result<Vec<Operation>> {
         let keys = shared.keys();
         let mut operations = Vec::new();
         for at in 0..shared.addresses.len() {
-            let recorder = Recorder::new(shared.clone(), at, self.random.next_u64());
+            let recorder = Recorder::new(shared.clone(), at, lab.random.next_u64());
             operations.extend(recorder.read_all(&keys)?);
         }
         Ok(operations)
     }
 
     fn check(
-        &mut self,
+        &self,
         round: usize,
         operations: Vec<Operation>,
         scenario: &str,
@@ -265,21 +245,21 @@ impl Trial<'_> {
         let (operations, deposed) = record::without_deposed(operations);
         summary.deposed += deposed;
         record::write(&path, &operations)?;
-        fs::write(path.with_extension("story"), scenario)?;
-        let verdict = self.checker.check(&path)?;
+        fs::write(path.with_extension("faults"), scenario)?;
+        let checked = self.checker.check(&path)?;
         ensure!(
-            verdict.operations > verdict.keys,
+            checked.operations > checked.keys,
             "hardly an operation was done"
         );
         summary.histories += 1;
-        summary.operations += verdict.operations;
-        summary.open += verdict.open;
-        summary.keys += verdict.keys;
+        summary.operations += checked.operations;
+        summary.open += checked.open;
+        summary.keys += checked.keys;
         self.progress.say(format!(
             "{}, hold {}, round {round}: linearizable: {} operations, {} of unknown outcome",
-            self.mix, self.hold, verdict.operations, verdict.open
+            self.mix, self.hold, checked.operations, checked.open
         ));
-        fs::remove_file(path.with_extension("story"))?;
+        fs::remove_file(path.with_extension("faults"))?;
         fs::remove_file(path)?;
         Ok(())
     }

@@ -2,8 +2,8 @@
 //! is replaced by one of the other kind, until all are, and back again; on the same data directories,
 //! or on empty ones by changes of the members.
 
-pub(crate) mod clients;
 mod in_place;
+mod losses;
 mod members;
 
 use std::time::Duration;
@@ -11,13 +11,15 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::faults::kill_loop;
-use crate::faults::load::Load;
-use crate::faults::random::Random;
+use crate::lab::Lab;
+use crate::lab::programs::Program;
 use crate::peers::ensemble::START_LIMIT;
-use crate::peers::{Ensemble, Kind, Server, Settings};
+use crate::peers::{Kind, Settings, programs};
 use crate::progress::Progress;
-use clients::{Program, Turn};
+use losses::Turn;
+
+/// Clients of each program.
+const CLIENTS: usize = 6;
 
 /// Threads that write.
 const WRITERS: usize = 4;
@@ -56,9 +58,7 @@ pub struct Arguments {
 struct Migration<'a> {
     progress: &'a Progress,
     settings: Settings,
-    ensemble: Ensemble,
-    load: Load,
-    random: Random,
+    lab: &'a mut Lab,
     /// What was done when.
     turns: Vec<Turn>,
     /// Longest time without a write.
@@ -87,36 +87,32 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         properties,
         ..Settings::default()
     };
-    let mut ensemble = if arguments.empty {
-        members::first(arguments, &settings)?
-    } else {
-        Ensemble::configured(
-            &vec![arguments.from; usize::from(arguments.servers)],
-            &settings,
-        )?
-    };
-    for id in 1..=arguments.servers {
-        ensemble.server(id)?.start()?;
-    }
-    for id in 1..=arguments.servers {
-        ensemble.server(id)?.wait_serving(START_LIMIT)?;
-    }
-    let programs = Program::start_all(&ensemble.connect_string())?;
-    let load = Load::start_with_pause(&ensemble.addresses(), WRITERS, PAUSE)?;
-    let mut migration = Migration {
-        progress,
-        settings,
-        ensemble,
-        load,
-        random: Random::new(1),
-        turns: Vec::new(),
-        longest: Duration::ZERO,
-        replaced: 0,
-    };
-    match migration.go(arguments) {
-        Ok(()) => migration.end(programs),
-        Err(error) => Err(migration.keep(error)),
-    }
+    // An empty server joins in place of each.
+    let servers = usize::from(arguments.servers) * if arguments.empty { 2 } else { 1 };
+    Lab::on_loopback(&vec![arguments.from; servers], &settings, 1)?.run(|lab| {
+        if arguments.empty {
+            members::configure_first(&lab.ensemble, arguments.servers, &settings)?;
+        }
+        for id in 1..=arguments.servers {
+            lab.server(id)?.start()?;
+        }
+        for id in 1..=arguments.servers {
+            lab.server(id)?.wait_serving(START_LIMIT)?;
+        }
+        let connect = lab.ensemble.connect_string();
+        let programs = Program::start(programs::migrating()?, &connect, CLIENTS)?;
+        lab.start_load(WRITERS, PAUSE)?;
+        let mut migration = Migration {
+            progress,
+            settings,
+            lab,
+            turns: Vec::new(),
+            longest: Duration::ZERO,
+            replaced: 0,
+        };
+        migration.go(arguments)?;
+        migration.end(programs)
+    })
 }
 
 impl Migration<'_> {
@@ -129,8 +125,8 @@ impl Migration<'_> {
         for _ in 0..arguments.rounds {
             for kind in [Some(other), back].into_iter().flatten() {
                 for number in 1..=arguments.servers {
-                    self.load
-                        .wait_progress(BETWEEN, START_LIMIT)
+                    self.lab
+                        .wait_writes(BETWEEN)
                         .with_context(|| format!("before server {number} is replaced"))?;
                     if arguments.empty {
                         self.replace_by_members(number, arguments.servers, kind)?;
@@ -141,24 +137,16 @@ impl Migration<'_> {
                 }
             }
         }
-        self.load.wait_progress(BETWEEN, START_LIMIT)
+        self.lab.wait_writes(BETWEEN)
     }
 
     fn end(self, programs: Vec<Program>) -> Result<()> {
-        let mut reports = Vec::new();
-        for program in programs {
-            match program.stop(&self.turns) {
-                Ok(report) => reports.push(report),
-                Err(error) => return Err(self.keep(error)),
-            }
-        }
-        let acknowledged = self.load.stop()?;
-        let mut ensemble = self.ensemble;
-        ensemble.servers.retain(Server::is_started);
-        ensemble.wait_serving()?;
-        if let Err(error) = kill_loop::check(&mut ensemble, &acknowledged) {
-            return Err(error.context(format!("kept {}", ensemble.keep().display())));
-        }
+        let explain = |program| losses::explain(program, &self.turns);
+        let reports = programs
+            .into_iter()
+            .map(explain)
+            .collect::<Result<Vec<_>>>()?;
+        let acknowledged = self.lab.check()?;
         println!(
             "{} servers replaced under load, no acknowledged write lost: {} nodes; longest time \
              without a write {:.2} s",
@@ -168,15 +156,5 @@ impl Migration<'_> {
         );
         reports.iter().for_each(|report| println!("{report}"));
         Ok(())
-    }
-
-    fn keep(mut self, error: anyhow::Error) -> anyhow::Error {
-        for server in &mut self.ensemble.servers {
-            if server.is_started() {
-                // What matters is the error; a server that is gone already is no other.
-                drop(server.kill());
-            }
-        }
-        error.context(format!("kept {}", self.ensemble.keep().display()))
     }
 }

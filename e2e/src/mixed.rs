@@ -2,8 +2,6 @@
 //! killed, servers restarted, networks partitioned, learners left so far behind that they need a
 //! snapshot. At the end every acknowledged write is on every member, and all hold the same.
 
-pub mod mix;
-pub mod network;
 mod scenario;
 
 use std::time::{Duration, Instant};
@@ -11,9 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
+use crate::lab::Mix;
 use crate::progress::Progress;
-
-pub use mix::Mix;
 
 /// What to run.
 #[derive(Debug, Clone, Args)]

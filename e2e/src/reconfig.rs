@@ -3,12 +3,11 @@
 //! killed in the middle of each change.
 
 mod matrix;
-pub(crate) mod members;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
-use crate::mixed::Mix;
+use crate::lab::Mix;
 use crate::progress::Progress;
 
 /// What to run.

@@ -13,6 +13,7 @@ use crate::shell;
 
 /// kubectl and Helm.
 pub mod clients;
+pub mod conda;
 /// Debian packages.
 pub mod debian;
 /// A Go compiler that is new enough.
@@ -23,8 +24,6 @@ pub mod kerberos;
 pub mod kubernetes;
 /// Jars.
 pub mod maven;
-/// An S3 server.
-pub mod minio;
 /// Debian's daemons, unpacked into the cache.
 pub mod package_root;
 

@@ -8,7 +8,6 @@
 
 mod away;
 mod gaps;
-mod programs;
 mod session;
 
 use std::net::SocketAddr;
@@ -20,16 +19,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 
-use crate::peers::{Ensemble, Kind, Settings, admin};
+use crate::lab::Lab;
+use crate::lab::programs::{Program, now_ms};
+use crate::peers::{Kind, Settings, admin, programs};
 use crate::progress::Progress;
-use away::{Away, Loss, now_ms};
-use programs::Program;
+use away::{Away, Loss};
 use session::{Ledger, Session};
 
 /// Calm between two changes.
 const CALM: Duration = Duration::from_millis(700);
 
-/// Complaints that are printed.
+/// Problems that are printed.
 const SHOWN_MAX: usize = 20;
 
 /// What to do.
@@ -133,11 +133,13 @@ fn settings(plan: &Plan) -> Settings {
 }
 
 fn one_ensemble(progress: &Progress, kinds: &[Kind], plan: &Plan) -> Result<()> {
-    let mut ensemble = Ensemble::configured(kinds, &settings(plan))?;
-    ensemble.start_all()?;
-    ensemble.wait_serving()?;
     let kind = *kinds.first().context("no server")?;
-    let mut addresses = ensemble.addresses();
+    Lab::on_loopback(kinds, &settings(plan), 1)?.run(|lab| test(progress, kind, plan, lab))
+}
+
+fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<()> {
+    lab.start_servers()?;
+    let mut addresses = lab.ensemble.addresses();
     addresses.truncate(plan.servers - plan.apache);
     let connect: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     let shared = Arc::new(Shared {
@@ -146,7 +148,7 @@ fn one_ensemble(progress: &Progress, kinds: &[Kind], plan: &Plan) -> Result<()> 
     });
     let programs = match plan.programs {
         0 => Vec::new(),
-        sessions => Program::start_all(&connect.join(","), sessions)?,
+        sessions => Program::start(programs::staying()?, &connect.join(","), sessions)?,
     };
     let mut threads = Vec::new();
     for index in 0..plan.sessions {
@@ -155,7 +157,7 @@ fn one_ensemble(progress: &Progress, kinds: &[Kind], plan: &Plan) -> Result<()> 
     }
     thread::sleep(CALM);
     let mut away = Away::default();
-    let changed = change_leaders(progress, &mut ensemble, plan, &mut away);
+    let changed = change_leaders(progress, lab, plan, &mut away);
     shared.stop.store(true, Ordering::SeqCst);
     let mut ledgers: Vec<Ledger> = Vec::new();
     for thread in threads {
@@ -168,17 +170,22 @@ fn one_ensemble(progress: &Progress, kinds: &[Kind], plan: &Plan) -> Result<()> 
         problems.append(&mut ledger.problems);
         losses.append(&mut ledger.losses);
     }
-    for program in programs {
-        let seen = program.stop()?;
+    for mut program in programs {
+        let (name, report) = (program.name, program.report()?);
         progress.say(format!(
-            "{} on {}: {} operations, {} events",
-            seen.name,
+            "{name} on {}: {} operations, {} events",
             kind.name(),
-            seen.operations,
-            seen.events
+            report.operations,
+            report.events
         ));
-        problems.extend(seen.problems);
-        losses.extend(seen.losses);
+        problems.extend(report.errors.iter().map(|error| format!("{name}, {error}")));
+        for (at_ms, server) in report.losses() {
+            losses.push(Loss {
+                at_ms,
+                server: server.try_into()?,
+                what: format!("{name}: connection lost"),
+            });
+        }
     }
     let unexplained = losses.iter().filter(|loss| !away.explains(loss));
     problems.extend(unexplained.map(|l| format!("server {}, {}: {}", l.server, l.at_ms, l.what)));
@@ -193,29 +200,29 @@ fn one_ensemble(progress: &Progress, kinds: &[Kind], plan: &Plan) -> Result<()> 
         for problem in problems.iter().take(SHOWN_MAX) {
             progress.say(problem);
         }
-        bail!("{count} things noticed; kept {}", ensemble.keep().display());
+        bail!("{count} things noticed");
     }
     Ok(())
 }
 
 fn change_leaders(
     progress: &Progress,
-    ensemble: &mut Ensemble,
+    lab: &mut Lab,
     plan: &Plan,
     away: &mut Away,
 ) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
     for n in 0..plan.count {
-        let leader = ensemble.leader()?;
-        let server = ensemble.server(leader)?;
+        let leader = lab.ensemble.leader()?;
+        let server = lab.server(leader)?;
         if server.kind == Kind::Apache {
-            stop_one(ensemble, leader, What::Kill, &mut changes, away)?;
+            stop_one(lab, leader, What::Kill, &mut changes, away)?;
             continue;
         }
         let address = server.admin_address();
         // The last server is Apache's if any is: every other time it is to lead.
-        let steered = plan.apache > 0 && n.is_multiple_of(2);
-        let target = steered.then(|| u8::try_from(plan.servers)).transpose()?;
+        let has_target = plan.apache > 0 && n.is_multiple_of(2);
+        let target = has_target.then(|| u8::try_from(plan.servers)).transpose()?;
         changes.push(Change {
             what: What::Transfer,
             at: Instant::now(),
@@ -230,17 +237,14 @@ fn change_leaders(
     }
     progress.say(format!("{} leadership transfers", plan.count));
     for _ in 0..plan.restarts {
-        let leader = ensemble.leader()?;
-        let mut ids: Vec<u8> = ensemble.servers.iter().map(|s| s.id).collect();
-        ids.sort_by_key(|id| *id == leader);
-        for id in ids {
-            stop_one(ensemble, id, What::Restart, &mut changes, away)?;
+        for id in lab.restart_order()? {
+            stop_one(lab, id, What::Restart, &mut changes, away)?;
         }
     }
     progress.say(format!("{} rolling restarts", plan.restarts));
     for _ in 0..plan.kills {
-        let leader = ensemble.leader()?;
-        stop_one(ensemble, leader, What::Kill, &mut changes, away)?;
+        let leader = lab.ensemble.leader()?;
+        stop_one(lab, leader, What::Kill, &mut changes, away)?;
     }
     progress.say(format!("{} leaders killed", plan.kills));
     Ok(changes)
@@ -248,7 +252,7 @@ fn change_leaders(
 
 /// Stops a server and starts it again.
 fn stop_one(
-    ensemble: &mut Ensemble,
+    lab: &mut Lab,
     id: u8,
     what: What,
     changes: &mut Vec<Change>,
@@ -260,17 +264,13 @@ fn stop_one(
         gone: Some(id),
     });
     let from_ms = now_ms();
-    let server = ensemble.server(id)?;
     match what {
-        What::Kill => server.kill()?,
-        What::Transfer | What::Restart => {
-            server.terminate()?;
-        }
+        What::Kill => lab.kill(&[id])?,
+        What::Transfer | What::Restart => lab.terminate(id)?,
     }
-    ensemble.leader()?;
+    lab.ensemble.leader()?;
     thread::sleep(CALM);
-    ensemble.start_all()?;
-    ensemble.wait_serving()?;
+    lab.start_servers()?;
     away.until_now(id, from_ms);
     thread::sleep(CALM);
     Ok(())

@@ -5,7 +5,7 @@
 //! unordered lists) both answers are put into words that hold for both (`reply`). Where they differ
 //! on purpose (`docs/differences.md`) the difference itself is asserted.
 //!
-//! `scenarios` are scripts written by hand, one file a theme; `random` makes scripts from a seed,
+//! `scenarios` reads the scripts of `e2e/twin/`, in the syntax of `text`; `random` makes scripts from a seed,
 //! and `shrink` cuts one that shows a difference down to the steps that matter.
 
 pub mod heard;
@@ -21,4 +21,5 @@ pub mod scenarios;
 pub mod script;
 pub mod shrink;
 pub mod side;
+pub mod text;
 pub mod tls;

@@ -27,7 +27,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::cluster::credentials::Credentials;
 use crate::cluster::layout::{API_PORT, HOST_ADDRESS, Layout, Node, POD_NETWORK};
 use crate::cluster::network;
-use crate::faults::random::Random;
+use crate::lab::random::Random;
 
 /// Where it listens.
 const PORT: u16 = 6444;

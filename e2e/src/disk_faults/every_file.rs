@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use super::damage::{Damage, Role};
 use super::place::{Place, VICTIM};
-use crate::faults::random::Random;
+use crate::lab::random::Random;
 use crate::peers::{four_letter, wait_for};
 use crate::progress::Progress;
 

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use super::bad_disk::{BadDisk, Call, Failure, Fault};
 use super::every_file::names_remedy;
 use super::place::{self, VICTIM};
-use crate::faults::kill_loop;
-use crate::faults::load::Load;
+use crate::lab::check;
+use crate::lab::load::Load;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings, wait_for};
 use crate::progress::Progress;
@@ -115,7 +115,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     progress.say(format!("{done} kinds of failing calls"));
     // A server's end must not be held up by its disk.
     let acknowledged = scenario.load.stop()?;
-    kill_loop::check(&mut scenario.ensemble, &acknowledged)?;
+    check::all(&scenario.ensemble, &acknowledged)?;
     for server in &mut scenario.ensemble.servers {
         server.kill()?;
     }

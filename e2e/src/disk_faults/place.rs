@@ -9,8 +9,8 @@ use tempfile::TempDir;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 
-use crate::faults::kill_loop;
-use crate::faults::load::{Acknowledged, Load};
+use crate::lab::check;
+use crate::lab::load::{Acknowledged, Load};
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Settings};
@@ -131,7 +131,7 @@ impl Place {
     /// # Errors
     /// When not.
     pub(super) fn check(&mut self) -> Result<()> {
-        kill_loop::equal_digests(&self.ensemble)?;
+        check::equal_digests(&self.ensemble)?;
         let address = self.ensemble.server(VICTIM)?.client_address();
         let mut client = Client::connect(address, LIMIT)?;
         client.sync()?;

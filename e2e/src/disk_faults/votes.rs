@@ -10,8 +10,8 @@ use anyhow::{Context, Result, bail};
 
 use super::damage::{Damage, Role};
 use super::place::VICTIM;
-use crate::faults::kill_loop;
-use crate::faults::load::Load;
+use crate::lab::check;
+use crate::lab::load::Load;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings, four_letter};
 use crate::progress::Progress;
@@ -62,7 +62,7 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
         one(&mut ensemble, &load, *role, *tenths).with_context(|| format!("{role} {tenths:?}"))?;
     }
     let acknowledged = load.stop()?;
-    kill_loop::check(&mut ensemble, &acknowledged)?;
+    check::all(&ensemble, &acknowledged)?;
     progress.say(format!("{} damaged servers did not vote", cases.len()));
     Ok(cases.len())
 }

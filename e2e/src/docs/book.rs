@@ -45,7 +45,7 @@ pub fn build(source: &Path, out: &Path) -> Result<Built> {
     book.build()
         .map_err(plain)
         .context("cannot build the book")?;
-    let links = links::check(out)?;
+    let links = links::check(out, "**/*.html")?;
     Ok(Built {
         pages: pages.len(),
         links,

@@ -13,7 +13,7 @@ use zk_wire::election::{InitialMessage, Notification, ServerState, WireVote};
 use zk_wire::quorum::{ForwardedRequest, LearnerInfo, Packet};
 use zk_wire::{Acl, Epoch, Round, SessionId, Sid, Xid, Zxid};
 
-use super::random::Random;
+use crate::lab::random::Random;
 use crate::peers::client::{flags, framed};
 use crate::peers::process::Memory;
 use crate::peers::{Client, Ensemble, Kind, Settings};

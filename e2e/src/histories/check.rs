@@ -24,7 +24,7 @@ pub(super) struct CheckResult {
     /// Those whose outcome is unknown.
     pub(super) open: usize,
     pub(super) keys: usize,
-    verdict: String,
+    outcome: String,
     #[serde(default)]
     bad: Vec<String>,
 }
@@ -70,7 +70,7 @@ impl Checker {
             .output()
             .context("cannot start the checker")?;
         let text = String::from_utf8_lossy(&output.stdout);
-        let verdict: CheckResult = serde_json::from_str(text.trim()).with_context(|| {
+        let result: CheckResult = serde_json::from_str(text.trim()).with_context(|| {
             let errors = String::from_utf8_lossy(&output.stderr);
             format!("the checker said {text:?} and {errors:?}")
         })?;
@@ -78,10 +78,10 @@ impl Checker {
             bail!(
                 "{}: {}: {:?}",
                 history.display(),
-                verdict.verdict,
-                verdict.bad
+                result.outcome,
+                result.bad
             );
         }
-        Ok(verdict)
+        Ok(result)
     }
 }

@@ -16,7 +16,7 @@ use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::{Acl, Stat};
 
 use super::record::Operation;
-use crate::faults::random::Random;
+use crate::lab::random::Random;
 use crate::peers::client::{NO_NODE, flags::PERSISTENT};
 use crate::peers::{Client, Failure};
 

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use super::links::Links;
-use crate::faults::random::Random;
-use crate::mixed::network::{Network, Side};
-use crate::peers::{Ensemble, Kind, admin, four_letter};
+use crate::lab::Lab;
+use crate::lab::links::Links;
+use crate::lab::random::Random;
+use crate::peers::{Kind, admin};
 
 /// Shortest time between two faults.
 const CALM: Duration = Duration::from_millis(300);
@@ -28,10 +28,8 @@ pub(super) type Counts = BTreeMap<&'static str, u32>;
 
 /// Does harm to one ensemble.
 pub(super) struct Nemesis<'a> {
-    pub(super) ensemble: &'a mut Ensemble,
-    pub(super) network: &'a Network,
+    pub(super) lab: &'a mut Lab,
     pub(super) links: &'a mut Links,
-    pub(super) random: &'a mut Random,
     pub(super) counts: &'a mut Counts,
     /// What was done when, for whoever looks at a history.
     pub(super) scenario: Vec<String>,
@@ -46,10 +44,10 @@ impl Nemesis<'_> {
     pub(super) fn run(&mut self, end: Instant) -> Result<()> {
         while Instant::now() < end {
             self.wait_at_most(CALM_MORE_MS);
-            match self.random.below(20) {
+            match self.lab.random.below(20) {
                 0..=3 => self.kill()?,
                 4..=7 => self.pause()?,
-                8..=11 => self.part()?,
+                8..=11 => self.partition()?,
                 12..=13 => self.cut_links()?,
                 14..=15 => self.slow()?,
                 16 => self.restart()?,
@@ -58,8 +56,7 @@ impl Nemesis<'_> {
         }
         self.say("all is well again".to_owned());
         self.heal_links()?;
-        self.ensemble.start_all()?;
-        self.ensemble.wait_serving()
+        self.lab.start_servers()
     }
 
     fn say(&mut self, what: String) {
@@ -72,37 +69,26 @@ impl Nemesis<'_> {
     }
 
     fn wait_at_most(&mut self, ms: usize) {
-        let more = u64::try_from(self.random.below(ms)).unwrap_or_default();
+        let more = u64::try_from(self.lab.random.below(ms)).unwrap_or_default();
         thread::sleep(CALM + Duration::from_millis(more));
-    }
-
-    /// Who leads, as far as the servers know; there may be none at the moment.
-    fn leader(&self) -> Option<u8> {
-        let started = self.ensemble.servers.iter().filter(|s| s.is_started());
-        started
-            .filter(|server| {
-                four_letter::mode(server.client_address()).is_ok_and(|mode| mode == "leader")
-            })
-            .map(|server| server.id)
-            .next()
     }
 
     /// The leader half of the time, else anyone.
     fn victim(&mut self) -> Result<u8> {
-        let ids: Vec<u8> = self.ensemble.servers.iter().map(|s| s.id).collect();
-        if self.random.below(2) == 0
-            && let Some(leader) = self.leader()
+        let ids = self.lab.ids();
+        if self.lab.random.below(2) == 0
+            && let Some(leader) = self.lab.ensemble.current_leader()
         {
             return Ok(leader);
         }
-        self.random.choose(&ids).copied().context("no server")
+        self.lab.random.choose(&ids).copied().context("no server")
     }
 
     fn victims(&mut self) -> Result<Vec<u8>> {
         let first = self.victim()?;
         let mut victims = vec![first];
         // Now and then so many that a quorum is gone.
-        while self.random.below(3) == 0 {
+        while self.lab.random.below(3) == 0 {
             let next = self.victim()?;
             if !victims.contains(&next) {
                 victims.push(next);
@@ -115,21 +101,19 @@ impl Nemesis<'_> {
         let victims = self.victims()?;
         self.say(format!("kill {victims:?}"));
         self.count("kills");
-        for id in &victims {
-            self.ensemble.server(*id)?.kill()?;
-        }
+        self.lab.kill(&victims)?;
         self.wait_at_most(2500);
         self.say(format!("start {victims:?}"));
-        self.ensemble.start_all()
+        self.lab.ensemble.start_all()
     }
 
     fn restart(&mut self) -> Result<()> {
         let victim = self.victim()?;
         self.say(format!("terminate {victim}"));
         self.count("restarts");
-        self.ensemble.server(victim)?.terminate()?;
+        self.lab.terminate(victim)?;
         self.wait_at_most(500);
-        self.ensemble.start_all()
+        self.lab.ensemble.start_all()
     }
 
     fn pause(&mut self) -> Result<()> {
@@ -137,36 +121,34 @@ impl Nemesis<'_> {
         self.say(format!("pause {victims:?}"));
         self.count("pauses");
         for id in &victims {
-            self.ensemble.server(*id)?.process()?.pause()?;
+            self.lab.server(*id)?.process()?.pause()?;
         }
         self.wait_at_most(6000);
         self.say(format!("go on {victims:?}"));
         for id in &victims {
-            self.ensemble.server(*id)?.process()?.go_on()?;
+            self.lab.server(*id)?.process()?.go_on()?;
         }
         Ok(())
     }
 
-    fn part(&mut self) -> Result<()> {
+    fn partition(&mut self) -> Result<()> {
         let victims = self.victims()?;
-        self.say(format!("part {victims:?} from the others"));
+        self.say(format!("partition {victims:?} from the others"));
         self.count("partitions");
-        for id in &victims {
-            self.network.place(*id, Side::B)?;
-        }
+        self.lab.partition(&victims)?;
         self.wait_at_most(6000);
         self.say("whole again".to_owned());
-        self.network.heal()
+        self.lab.network()?.heal()
     }
 
     /// Some links lose what is sent in one direction.
     fn cut_links(&mut self) -> Result<()> {
         self.count("one-way cuts");
-        for _ in 0..=self.random.below(3) {
+        for _ in 0..=self.lab.random.below(3) {
             let (from, to) = (self.victim()?, self.victim()?);
             if from != to {
                 self.say(format!("from {from} nothing comes to {to}"));
-                self.links.cut(self.network, from, to)?;
+                self.links.cut(self.lab.network()?, from, to)?;
             }
         }
         self.wait_at_most(6000);
@@ -177,7 +159,8 @@ impl Nemesis<'_> {
     fn slow(&mut self) -> Result<()> {
         self.count("slow links");
         for id in self.victims()? {
-            let how = self.links.slow(self.network, id, self.random)?;
+            let mut random = Random::new(self.lab.random.next_u64());
+            let how = self.links.slow(self.lab.network()?, id, &mut random)?;
             self.say(format!("slow {id}: {how}"));
         }
         Ok(())
@@ -185,21 +168,21 @@ impl Nemesis<'_> {
 
     fn heal_links(&mut self) -> Result<()> {
         self.say("links are good again".to_owned());
-        self.links.heal(self.network)?;
-        self.network.heal()
+        self.links.heal(self.lab.network()?)?;
+        self.lab.network()?.heal()
     }
 
     /// Asks the leader to transfer the leadership; it may refuse.
     fn transfer_leadership(&mut self) -> Result<()> {
-        let Some(leader) = self.leader() else {
+        let Some(leader) = self.lab.ensemble.current_leader() else {
             return Ok(());
         };
-        let server = self.ensemble.server(leader)?;
+        let server = self.lab.server(leader)?;
         if server.kind != Kind::Quorate {
             return Ok(());
         }
         let port = server.ports.admin;
-        let answer = transfer(self.network.namespace(leader), port);
+        let answer = transfer(self.lab.network()?.namespace(leader), port);
         let answer = match answer {
             Ok(answer) => answer.lines().next().unwrap_or_default().to_owned(),
             Err(error) => error.to_string(),

@@ -63,7 +63,7 @@ use super::{CLIENT_PORT, Kubectl, connect, demo, prepare};
 use crate::cluster::{self, Layout};
 use crate::peers::{apache, programs};
 use crate::progress::Progress;
-use crate::tools::{debian, minio};
+use crate::tools::{conda, debian};
 
 /// The namespace of the ensemble under test where none is given.
 pub const NAMESPACE: &str = "quorate-e2e";
@@ -371,7 +371,7 @@ fn fetch_programs(progress: &Progress, choice: &Choice) -> Result<()> {
     if choice.long {
         debian::prometheus(progress)?;
         apache::old_jars()?;
-        minio::program()?;
+        conda::MINIO.program()?;
         programs::locking(progress)?;
     }
     programs::bring()?;

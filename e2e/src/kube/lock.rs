@@ -6,11 +6,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, ensure};
+use tokio::runtime::{self, Runtime};
+use zk_client::{Client, ClientError, Connect, CreateMode, Options};
+use zk_wire::Acl;
+use zk_wire::client::ErrorCode;
 
 use super::connect;
-use crate::peers::client::{NO_NODE, flags};
-use crate::peers::{Client, Failure};
+use crate::peers::client::flags;
 
 const PATH: &str = "/lock";
 const CLIENTS: usize = 3;
@@ -42,9 +45,12 @@ impl Lock {
         let shared = Arc::new(Shared::default());
         let mut threads = Vec::new();
         for number in 0..CLIENTS {
-            let (client, shared) = (Client::connect(service, SESSION)?, shared.clone());
+            let runtime = runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            let (client, shared) = (open_session(&runtime, service)?, shared.clone());
             threads.push(thread::spawn(move || {
-                work(client, number, service, &shared)
+                runtime.block_on(work(&client, number, &shared))
             }));
         }
         Ok(Self { shared, threads })
@@ -70,53 +76,65 @@ impl Drop for Lock {
     }
 }
 
-fn work(mut client: Client, number: usize, service: SocketAddr, shared: &Shared) -> Result<()> {
-    let session = client.session().clone();
+/// Its client moves the session to another server by itself.
+fn open_session(runtime: &Runtime, service: SocketAddr) -> Result<Client> {
+    runtime.block_on(async {
+        let (client, _notices) = Client::start(Options {
+            connect: Connect::parse(&service.to_string())?,
+            timeout: SESSION,
+            read_only: false,
+            tls: None,
+        });
+        ensure!(client.connected(SESSION).await, "no session with {service}");
+        Ok(client)
+    })
+}
+
+async fn work(client: &Client, number: usize, shared: &Shared) -> Result<()> {
     let mut round = 0;
     while !shared.stop.load(Ordering::Relaxed) {
-        thread::sleep(PAUSE);
-        if look(&mut client, number, &mut round, shared).is_ok() {
-            continue;
-        }
-        match Client::resume(service, SESSION, &session) {
-            Ok(resumed) => client = resumed,
-            Err(Failure::Session) => bail!("client {number} of the lock lost its session"),
-            // No server serves at the moment.
-            Err(_) => {}
+        tokio::time::sleep(PAUSE).await;
+        if let Err(error) = look(client, number, &mut round, shared).await {
+            let is_alive = client.state().is_alive();
+            ensure!(
+                is_alive,
+                "client {number} of the lock lost its session: {error}"
+            );
         }
     }
     Ok(())
 }
 
 /// Queues up, or holds the lock if it is this client's turn. A node of an earlier round may be deleted at any moment.
-fn look(
-    client: &mut Client,
+async fn look(
+    client: &Client,
     number: usize,
     round: &mut u64,
     shared: &Shared,
-) -> Result<(), Failure> {
-    client.sync()?;
-    let mut queue = client.children(PATH)?;
+) -> Result<(), ClientError> {
+    client.sync(PATH).await?;
+    let (mut queue, _) = client.children(PATH, false).await?;
     queue.sort_by_key(|name| name.rsplit('-').next().map(str::to_owned));
     let (own, current) = (format!("{number}-"), format!("{number}-{round}-"));
     let is_past = |name: &&String| name.starts_with(&own) && !name.starts_with(&current);
     for name in queue.iter().filter(is_past) {
-        match client.delete(&format!("{PATH}/{name}")) {
-            Ok(()) | Err(Failure::Refused(NO_NODE)) => {}
-            Err(failure) => return Err(failure),
+        match client.delete(&format!("{PATH}/{name}"), -1).await {
+            Err(error) if !error.is(ErrorCode::NoNode) => return Err(error),
+            Ok(()) | Err(_) => {}
         }
     }
     match queue.iter().position(|name| name.starts_with(&current)) {
-        None => drop(client.create(
-            &format!("{PATH}/{current}"),
-            b"",
-            flags::EPHEMERAL_SEQUENTIAL,
-        )?),
+        None => {
+            let (path, open) = (format!("{PATH}/{current}"), vec![Acl::world(31)]);
+            client
+                .create(&path, None, open, CreateMode::EphemeralSequential)
+                .await?;
+        }
         Some(0) => {
             if shared.is_held.swap(true, Ordering::SeqCst) {
                 shared.held_twice.fetch_add(1, Ordering::Relaxed);
             }
-            thread::sleep(PAUSE);
+            tokio::time::sleep(PAUSE).await;
             shared.is_held.store(false, Ordering::SeqCst);
             shared.turns.fetch_add(1, Ordering::Relaxed);
             *round += 1;

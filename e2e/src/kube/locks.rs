@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use crate::migrate::clients::Program;
+use crate::lab::programs::Program;
 use crate::peers::programs;
 use crate::progress::Progress;
 

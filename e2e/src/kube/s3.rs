@@ -17,7 +17,7 @@ use super::small_disk::SmallDisk;
 use crate::peers::process::Process;
 use crate::peers::{ports, wait_for};
 use crate::plain_http;
-use crate::tools::minio;
+use crate::tools::conda;
 
 /// The bucket that it has.
 pub(super) const BUCKET: &str = "backups";
@@ -120,7 +120,7 @@ impl S3 {
     fn run(&mut self, password: &str) -> Result<()> {
         self.process = None;
         let home = self.home.path();
-        let mut command = Command::new(minio::program()?);
+        let mut command = Command::new(conda::MINIO.program()?);
         command
             .args(["server", "--quiet", "--address", &self.behind.to_string()])
             .arg(home.join("data/store"))

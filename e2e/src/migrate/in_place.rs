@@ -5,9 +5,8 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 
 use super::Migration;
-use super::clients::Turn;
+use super::losses::Turn;
 use crate::peers::Kind;
-use crate::peers::ensemble::START_LIMIT;
 
 /// How Java ends after SIGTERM.
 const JAVAS_END: i32 = 143;
@@ -15,7 +14,7 @@ const JAVAS_END: i32 = 143;
 impl Migration<'_> {
     /// Stops a server and starts one of the other kind in its place.
     pub(super) fn replace_in_place(&mut self, id: u8, kind: Kind) -> Result<()> {
-        let ensemble = &mut self.ensemble;
+        let ensemble = &mut self.lab.ensemble;
         let port = ensemble.server(id)?.ports.client;
         let turn = Turn::begin(ensemble, Some(port));
         let stopped = Instant::now();
@@ -26,12 +25,11 @@ impl Migration<'_> {
         }
         ensemble.server(id)?.become_kind(kind)?;
         ensemble.configure()?;
-        self.load
-            .wait_progress(1, START_LIMIT)
+        self.lab
+            .wait_writes(1)
             .with_context(|| format!("while server {id} is down"))?;
         let gap = stopped.elapsed();
-        ensemble.server(id)?.start()?;
-        ensemble.wait_serving()?;
+        self.lab.start_servers()?;
         self.turns.push(turn.end());
         self.longest = self.longest.max(gap);
         self.progress.say(format!(

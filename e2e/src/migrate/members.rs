@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 
-use super::clients::Turn;
-use super::{Arguments, Migration};
+use super::Migration;
+use super::losses::Turn;
+use crate::lab::members::{Members, Way, bring, settled};
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings};
-use crate::reconfig::members::{Members, Way, bring, settled};
 
 /// What the servers need for it.
 pub(super) const SETTINGS: [&str; 3] = [
@@ -17,17 +17,14 @@ pub(super) const SETTINGS: [&str; 3] = [
     "standaloneEnabled=false",
 ];
 
-/// Twice as many servers as there are members at a time: the first half are the members now.
-pub(super) fn first(arguments: &Arguments, settings: &Settings) -> Result<Ensemble> {
-    let kinds = vec![arguments.from; 2 * usize::from(arguments.servers)];
-    let ensemble = Ensemble::configured(&kinds, settings)?;
-    let count = usize::from(arguments.servers);
-    let first: Vec<_> = ensemble.servers.iter().take(count).collect();
+/// Makes the first `count` servers the members.
+pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Settings) -> Result<()> {
+    let first: Vec<_> = ensemble.servers.iter().take(count.into()).collect();
     let lines: Vec<String> = first.iter().map(|server| server.whole_line()).collect();
     for server in first {
         server.configure(settings, &lines)?;
     }
-    Ok(ensemble)
+    Ok(())
 }
 
 impl Migration<'_> {
@@ -35,7 +32,7 @@ impl Migration<'_> {
     /// nothing, and is of this kind.
     pub(super) fn replace_by_members(&mut self, number: u8, count: u8, kind: Kind) -> Result<()> {
         let (first, second) = (number, number + count);
-        let is_first = self.ensemble.server(first)?.is_started();
+        let is_first = self.lab.server(first)?.is_started();
         let (old, new) = if is_first {
             (first, second)
         } else {
@@ -46,10 +43,10 @@ impl Migration<'_> {
         let observes = number.is_multiple_of(2);
         let began = Instant::now();
 
-        let mut turn = Turn::begin(&self.ensemble, None);
+        let mut turn = Turn::begin(&self.lab.ensemble, None);
         let mut lines: Vec<String> = before.values().cloned().collect();
         let settings = self.settings.clone();
-        let server = self.ensemble.server(new)?;
+        let server = self.lab.server(new)?;
         server.become_kind(kind)?;
         server.observer = observes;
         lines.push(server.whole_line());
@@ -65,18 +62,18 @@ impl Migration<'_> {
 
         // Where a change of the members removes a leader of Apache's, servers that stay close the
         // connections that have writes under way; where the leader is stopped, they hold them.
-        let port = self.ensemble.server(old)?.ports.client;
-        let leads = self.ensemble.leader()? == old;
-        let stops_first = leads && self.ensemble.server(old)?.kind == Kind::Apache;
-        turn = Turn::begin(&self.ensemble, Some(port));
+        let port = self.lab.server(old)?.ports.client;
+        let leads = self.lab.ensemble.leader()? == old;
+        let stops_first = leads && self.lab.server(old)?.kind == Kind::Apache;
+        turn = Turn::begin(&self.lab.ensemble, Some(port));
         if stops_first {
-            self.ensemble.server(old)?.terminate()?;
-            self.ensemble.leader()?;
+            self.lab.terminate(old)?;
+            self.lab.ensemble.leader()?;
         }
         let between = after.clone();
-        let leader = self.ensemble.leader()?;
-        let under_apache = self.ensemble.server(leader)?.kind == Kind::Apache;
-        let server = self.ensemble.server(new)?;
+        let leader = self.lab.ensemble.leader()?;
+        let under_apache = self.lab.server(leader)?.kind == Kind::Apache;
+        let server = self.lab.server(new)?;
         if observes && under_apache {
             turn.turns(server.ports.client);
         }
@@ -86,7 +83,7 @@ impl Migration<'_> {
         self.change(&between, &after)
             .with_context(|| format!("server {old} leaves"))?;
         if !stops_first {
-            self.ensemble.server(old)?.terminate()?;
+            self.lab.terminate(old)?;
         }
         self.turns.push(turn.end());
         self.progress.say(format!(
@@ -98,17 +95,16 @@ impl Migration<'_> {
     }
 
     fn members(&self) -> Members {
-        let started = self.ensemble.servers.iter().filter(|s| s.is_started());
+        let started = self.lab.ensemble.servers.iter().filter(|s| s.is_started());
         started.map(|s| (s.id, s.whole_line())).collect()
     }
 
     fn change(&mut self, before: &Members, after: &Members) -> Result<()> {
         let asked = Instant::now();
-        let random = &mut self.random;
-        bring(&mut self.ensemble, before, after, Way::Incremental, random)?;
-        self.load.wait_progress(1, START_LIMIT)?;
+        bring(self.lab, before, after, Way::Incremental)?;
+        self.lab.wait_writes(1)?;
         self.longest = self.longest.max(asked.elapsed());
-        settled(&mut self.ensemble, after)?;
+        settled(&mut self.lab.ensemble, after)?;
         Ok(())
     }
 }

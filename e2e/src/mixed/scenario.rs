@@ -6,11 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::network::{Network, Side};
-use super::{Mix, Summary};
-use crate::faults::kill_loop;
-use crate::faults::load::Load;
-use crate::faults::random::Random;
+use super::Summary;
+use crate::lab::{Lab, Mix, check};
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Settings, four_letter, tree, wait_for};
@@ -43,10 +40,7 @@ const TURNS_MAX: u32 = 6;
 struct Scenario<'a> {
     progress: &'a Progress,
     mix: &'a Mix,
-    network: Network,
-    ensemble: Ensemble,
-    load: Load,
-    random: Random,
+    lab: &'a mut Lab,
     summary: Summary,
 }
 
@@ -56,8 +50,6 @@ struct Scenario<'a> {
 /// See [`super::run`].
 pub(super) fn run(progress: &Progress, mix: &Mix, short: bool, seed: u64) -> Result<Summary> {
     progress.say(format!("mix {mix}"));
-    let kinds = mix.kinds();
-    let network = Network::create(u8::try_from(kinds.len())?)?;
     let settings = Settings {
         extra: ["snapCount=700", "initLimit=40", "syncLimit=6"]
             .map(str::to_owned)
@@ -65,37 +57,18 @@ pub(super) fn run(progress: &Progress, mix: &Mix, short: bool, seed: u64) -> Res
         in_memory: true,
         ..Settings::default()
     };
-    let mut ensemble = Ensemble::placed(&kinds, &settings, |server| {
-        server.live_in(network.namespace(server.id), network.address(server.id));
-        server.observer = !mix.is_voter(server.id);
-    })?;
-    let started = ensemble.start_all().and_then(|()| ensemble.wait_serving());
-    if let Err(error) = started {
-        ensemble.servers.clear();
-        return Err(error.context(format!("kept {}", ensemble.keep().display())));
-    }
-    let load = Load::start_with_pause(&ensemble.addresses(), WRITERS, PAUSE)?;
-    let mut scenario = Scenario {
-        progress,
-        mix,
-        network,
-        ensemble,
-        load,
-        random: Random::new(seed),
-        summary: Summary::default(),
-    };
-    match scenario.play(short) {
-        Ok(()) => scenario.end(),
-        Err(error) => {
-            for server in &mut scenario.ensemble.servers {
-                if server.is_started() {
-                    server.kill()?;
-                }
-            }
-            let kept = scenario.ensemble.keep();
-            Err(error.context(format!("kept {}", kept.display())))
-        }
-    }
+    Lab::in_network(mix, &settings, seed)?.run(|lab| {
+        lab.start_servers()?;
+        lab.start_load(WRITERS, PAUSE)?;
+        let mut scenario = Scenario {
+            progress,
+            mix,
+            lab,
+            summary: Summary::default(),
+        };
+        scenario.play(short)?;
+        scenario.end()
+    })
 }
 
 impl Scenario<'_> {
@@ -122,42 +95,35 @@ impl Scenario<'_> {
     /// Stops writing and compares.
     fn end(mut self) -> Result<Summary> {
         self.all_serve()?;
-        let acknowledged = self.load.stop()?;
+        let acknowledged = self.lab.stop_load()?;
         // A machine with too much to do may change the leader while they are read; what was read is
         // judged once.
-        let mut trees = tree::read_all(&self.ensemble.addresses());
+        let mut trees = tree::read_all(&self.lab.ensemble.addresses());
         for _ in 0..READS_MAX {
             if trees.is_ok() {
                 break;
             }
             thread::sleep(Duration::from_secs(1));
-            self.summary.ended_itself += self.ensemble.wait_serving_again()?;
-            trees = tree::read_all(&self.ensemble.addresses());
+            self.summary.ended_itself += self.lab.ensemble.wait_serving_again()?;
+            trees = tree::read_all(&self.lab.ensemble.addresses());
         }
-        let checked = trees
-            .and_then(|trees| kill_loop::check_trees(&self.ensemble, &trees, &acknowledged))
-            .and_then(|()| kill_loop::equal_digests(&self.ensemble))
-            .and_then(|()| write_on(&self.ensemble))
-            .and_then(|from| equal_hashes(&self.ensemble, from));
-        match checked {
-            Ok(digests) => {
-                self.summary.nodes = acknowledged.nodes();
-                self.summary.digests = digests;
-                Ok(self.summary)
-            }
-            Err(error) => {
-                let kept = self.ensemble.keep();
-                Err(error.context(format!("kept {}", kept.display())))
-            }
-        }
+        let ensemble = &self.lab.ensemble;
+        check::trees(ensemble, &trees?, &acknowledged)?;
+        check::equal_digests(ensemble)?;
+        Ok(Summary {
+            nodes: acknowledged.nodes(),
+            faults: self.lab.faults,
+            digests: equal_hashes(ensemble, write_on(ensemble)?)?,
+            ..self.summary
+        })
     }
 
     /// Makes a server of this kind lead: the leader dies while all that could win but the chosen one
     /// are behind.
     fn let_lead(&mut self, kind: Kind) -> Result<()> {
         for _ in 0..TURNS_MAX {
-            let leader = self.ensemble.leader()?;
-            if self.ensemble.server(leader)?.kind == kind {
+            let leader = self.lab.ensemble.leader()?;
+            if self.lab.server(leader)?.kind == kind {
                 let [apache, quorate] = &mut self.summary.led;
                 *(if kind == Kind::Quorate {
                     quorate
@@ -176,11 +142,15 @@ impl Scenario<'_> {
     fn depose(&mut self, leader: u8, next: Kind) -> Result<()> {
         let mut wanted = Vec::new();
         for id in self.mix.voter_ids() {
-            if id != leader && self.ensemble.server(id)?.kind == next {
+            if id != leader && self.lab.server(id)?.kind == next {
                 wanted.push(id);
             }
         }
-        let chosen = *self.random.choose(&wanted).context("nobody to choose")?;
+        let chosen = *self
+            .lab
+            .random
+            .choose(&wanted)
+            .context("nobody to choose")?;
         let others: Vec<u8> = self
             .mix
             .voter_ids()
@@ -188,98 +158,82 @@ impl Scenario<'_> {
             .filter(|id| *id != leader && *id != chosen)
             .collect();
         // Of three voters one misses writes; of five two do, and one dies with the leader.
-        let waiting = others.get(..self.mix.voters.len() / 2).unwrap_or_default();
-        for id in waiting {
-            self.ensemble.server(*id)?.kill()?;
-        }
-        self.load
-            .wait_progress(AHEAD, START_LIMIT)
+        let (waiting, dying) = others.split_at(self.mix.voters.len() / 2);
+        self.lab.kill(waiting)?;
+        self.lab
+            .wait_writes(AHEAD)
             .context("writes while some voters are down")?;
-        for id in others.iter().filter(|id| !waiting.contains(id)) {
-            self.ensemble.server(*id)?.kill()?;
-        }
-        self.ensemble.server(leader)?.kill()?;
-        self.summary.faults += u32::try_from(others.len())? + 1;
+        self.lab.kill(&[dying, &[leader]].concat())?;
         for id in waiting {
-            self.ensemble.server(*id)?.start()?;
+            self.lab.server(*id)?.start()?;
         }
         self.goes_on("after the death of the leader")?;
-        self.ensemble.start_all()?;
+        self.lab.ensemble.start_all()?;
         self.all_serve()
     }
 
     /// One voter and one observer miss so much that only a snapshot, or the log on disk, helps.
     fn leave_behind(&mut self, kind: Kind) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let mut away: Vec<u8> = self.mix.voter_ids();
         away.retain(|id| *id != leader);
-        let mut away: Vec<u8> = self.random.choose(&away).copied().into_iter().collect();
+        let mut away: Vec<u8> = self.lab.random.choose(&away).copied().into_iter().collect();
         let first_observer = u8::try_from(self.mix.voters.len() + 1)?;
         if !self.mix.observers.is_empty() {
             away.push(first_observer);
         }
         self.progress
             .say(format!("{} leads, {away:?} are left behind", kind.name()));
-        for id in &away {
-            self.ensemble.server(*id)?.kill()?;
-            self.summary.faults += 1;
-        }
-        self.load.wait_progress(FAR_BEHIND, START_LIMIT)?;
-        self.ensemble.start_all()?;
+        self.lab.kill(&away)?;
+        self.lab.wait_writes(FAR_BEHIND)?;
+        self.lab.ensemble.start_all()?;
         self.all_serve()
     }
 
     /// The leader, with the smaller half, loses the others; what it proposes meanwhile never was.
     fn cut_off_leader(&mut self, kind: Kind) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         self.progress
             .say(format!("{} leads and is cut off", kind.name()));
-        self.network.place(leader, Side::B)?;
-        if self.mix.voters.len() == 5 {
-            let others: Vec<u8> = self.mix.voter_ids();
-            let other = others.iter().find(|id| **id != leader);
-            self.network.place(*other.context("one server")?, Side::B)?;
-        }
-        self.partitioned()
+        let mut minority = self.mix.voter_ids();
+        minority.sort_by_key(|id| *id != leader);
+        minority.truncate(self.mix.voters.len() / 2);
+        self.partition(&minority)
     }
 
     fn cut_off_a_follower(&mut self, kind: Kind) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let mut others = self.mix.voter_ids();
         others.retain(|id| *id != leader);
-        let victim = *self.random.choose(&others).context("one server")?;
+        let victim = *self.lab.random.choose(&others).context("one server")?;
         self.progress
             .say(format!("{} leads, {victim} is cut off", kind.name()));
-        self.network.place(victim, Side::B)?;
-        self.partitioned()
+        self.partition(&[victim])
     }
 
-    fn partitioned(&mut self) -> Result<()> {
-        self.summary.faults += 1;
-        self.goes_on("while the network is parted")?;
+    fn partition(&mut self, ids: &[u8]) -> Result<()> {
+        self.lab.partition(ids)?;
+        self.goes_on("while the network is partitioned")?;
         // Longer than syncLimit, so that both sides notice.
         thread::sleep(Duration::from_secs(4));
-        self.goes_on("while the network is parted")?;
-        self.network.heal()?;
+        self.goes_on("while the network is partitioned")?;
+        self.lab.network()?.heal()?;
         self.all_serve()?;
         self.goes_on("after the network is whole again")
     }
 
     /// Every server ends in order and comes back, the leader last.
     fn restart_all(&mut self, kind: Kind, short: bool) -> Result<()> {
-        let leader = self.ensemble.leader()?;
-        let mut ids: Vec<u8> = self.ensemble.servers.iter().map(|s| s.id).collect();
-        ids.sort_by_key(|id| *id == leader);
+        let mut ids = self.lab.restart_order()?;
         if short {
             ids = ids.split_off(ids.len().saturating_sub(2));
         }
         self.progress
             .say(format!("{} leads, {ids:?} are restarted", kind.name()));
         for id in ids {
-            self.ensemble.server(id)?.terminate()?;
-            self.summary.faults += 1;
+            self.lab.terminate(id)?;
             self.goes_on("while a server is down")?;
-            self.ensemble.start_all()?;
+            self.lab.ensemble.start_all()?;
             self.all_serve()?;
         }
         Ok(())
@@ -287,34 +241,28 @@ impl Scenario<'_> {
 
     /// So many that a quorum is gone for a moment.
     fn kill_leader_and_follower(&mut self, kind: Kind) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let mut ids = self.mix.voter_ids();
         ids.retain(|id| *id != leader);
         ids.truncate(self.mix.voters.len() / 2);
         ids.push(leader);
         self.progress
             .say(format!("{} leads, {ids:?} are killed", kind.name()));
-        for id in ids {
-            self.ensemble.server(id)?.kill()?;
-            self.summary.faults += 1;
-        }
-        self.ensemble.start_all()?;
+        self.lab.kill(&ids)?;
+        self.lab.ensemble.start_all()?;
         self.all_serve()?;
         self.goes_on("after the quorum was gone")
     }
 
     fn all_serve(&mut self) -> Result<()> {
-        self.summary.ended_itself += self.ensemble.wait_serving_again()?;
+        self.summary.ended_itself += self.lab.ensemble.wait_serving_again()?;
         Ok(())
     }
 
     fn goes_on(&mut self, when: &str) -> Result<()> {
-        self.load
-            .wait_progress_with(50, START_LIMIT, || {
-                self.summary.ended_itself += self.ensemble.start_ended()?;
-                Ok(())
-            })
-            .with_context(|| format!("writes {when}"))
+        let ended = self.lab.wait_writes_restarting(50);
+        self.summary.ended_itself += ended.with_context(|| format!("writes {when}"))?;
+        Ok(())
     }
 }
 

@@ -216,17 +216,19 @@ impl Ensemble {
     /// When none does in time.
     pub fn leader(&self) -> Result<u8> {
         wait_for("a leader", START_LIMIT, || {
-            let leads = |server: &&Server| {
-                let mode = four_letter::mode(server.client_address());
-                mode.is_ok_and(|mode| mode == "leader" || mode == "standalone")
-            };
-            let started = self.servers.iter().filter(|server| server.is_started());
-            started
-                .filter(leads)
-                .map(|server| server.id)
-                .next()
-                .ok_or("none leads".into())
+            self.current_leader().ok_or("none leads".into())
         })
+    }
+
+    /// The server that leads or serves alone at this moment.
+    #[must_use]
+    pub fn current_leader(&self) -> Option<u8> {
+        let leads = |server: &&Server| {
+            let mode = four_letter::mode(server.client_address());
+            mode.is_ok_and(|mode| mode == "leader" || mode == "standalone")
+        };
+        let mut started = self.servers.iter().filter(|server| server.is_started());
+        started.find(leads).map(|server| server.id)
     }
 
     /// Where clients find the servers.

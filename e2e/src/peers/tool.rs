@@ -8,7 +8,8 @@ use clap::Subcommand;
 
 use super::{Kind, programs};
 use crate::bench;
-use crate::faults::{garbage, kill_loop};
+use crate::faults::garbage;
+use crate::kill_loop;
 use crate::progress::Progress;
 
 /// What can be done to servers.

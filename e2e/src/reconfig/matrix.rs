@@ -8,18 +8,15 @@ use anyhow::{Context, Result, bail, ensure};
 use zk_wire::client::request::ReconfigRequest;
 
 use super::Summary;
-use super::members::{
+use crate::lab::members::{
     Config, LIMIT, Members, NO_QUORUM, SETTLE, Way, bring, code, moving, reconfigure, request,
     settled,
 };
-use crate::faults::kill_loop;
-use crate::faults::load::Load;
-use crate::faults::random::Random;
-use crate::mixed::Mix;
+use crate::lab::{Lab, Mix};
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::server::Ports;
-use crate::peers::{Client, Ensemble, Kind, Server, Settings, ports};
+use crate::peers::{Client, Kind, Server, Settings, ports};
 use crate::progress::Progress;
 
 /// Latest moments of a leader's death after the request was sent, microseconds: early ones find the
@@ -52,9 +49,7 @@ enum Port {
 struct Matrix<'a> {
     progress: &'a Progress,
     settings: Settings,
-    ensemble: Ensemble,
-    load: Option<Load>,
-    random: Random,
+    lab: &'a mut Lab,
     /// Whether the leader dies in each step.
     loses: bool,
     members: Members,
@@ -86,36 +81,25 @@ pub(super) fn run(
         in_memory: true,
         ..Settings::default()
     };
-    let mut ensemble = Ensemble::configured(&mix.voters, &settings)?;
-    let first = ensemble.server(1)?;
-    let line = first.whole_line();
-    first.configure(&settings, std::slice::from_ref(&line))?;
-    first.start()?;
-    first.wait_serving(START_LIMIT)?;
-    let load = Load::start_with_pause(&ensemble.addresses(), WRITERS, PAUSE)?;
-    let mut matrix = Matrix {
-        progress,
-        settings,
-        ensemble,
-        load: Some(load),
-        random: Random::new(seed),
-        loses,
-        members: Members::from([(1, line)]),
-        version: 0,
-        summary: Summary::default(),
-    };
-    match matrix.play(short) {
-        Ok(()) => Ok(matrix.summary),
-        Err(error) => {
-            for server in &mut matrix.ensemble.servers {
-                if server.is_started() {
-                    server.kill()?;
-                }
-            }
-            let kept = matrix.ensemble.keep();
-            Err(error.context(format!("kept {}", kept.display())))
-        }
-    }
+    Lab::on_loopback(&mix.voters, &settings, seed)?.run(|lab| {
+        let first = lab.server(1)?;
+        let line = first.whole_line();
+        first.configure(&settings, std::slice::from_ref(&line))?;
+        first.start()?;
+        first.wait_serving(START_LIMIT)?;
+        lab.start_load(WRITERS, PAUSE)?;
+        let mut matrix = Matrix {
+            progress,
+            settings,
+            lab,
+            loses,
+            members: Members::from([(1, line)]),
+            version: 0,
+            summary: Summary::default(),
+        };
+        matrix.play(short)?;
+        Ok(matrix.summary)
+    })
 }
 
 impl Matrix<'_> {
@@ -198,7 +182,7 @@ impl Matrix<'_> {
     }
 
     fn demote_leader(&mut self) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         self.server(leader)?.observer = true;
         self.join("the leader becomes an observer", &[leader])?;
         self.server(leader)?.observer = false;
@@ -207,7 +191,7 @@ impl Matrix<'_> {
 
     fn move_ports(&mut self, whose: &str, leads: bool) -> Result<()> {
         for port in [Port::Client, Port::Quorum, Port::Election] {
-            let leader = self.ensemble.leader()?;
+            let leader = self.lab.ensemble.leader()?;
             let id = if leads {
                 leader
             } else {
@@ -231,7 +215,7 @@ impl Matrix<'_> {
             self.move_one(&format!("{whose} {port:?} port changes"), id, leader)?;
             // The writers know the first one.
             if let Port::Client = port {
-                let leader = self.ensemble.leader()?;
+                let leader = self.lab.ensemble.leader()?;
                 self.server(id)?.ports.client = before;
                 self.move_one(&format!("{whose} {port:?} port changes back"), id, leader)?;
             }
@@ -241,14 +225,14 @@ impl Matrix<'_> {
 
     /// A follower moves to another address, and the leader; then both move back at once.
     fn move_host(&mut self) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let follower = *self.followers()?.first().context("no follower")?;
         self.server(follower)?.move_to(ELSEWHERE);
         self.move_one("a follower's address changes", follower, leader)?;
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         self.server(leader)?.move_to(ELSEWHERE);
         self.move_one("the leader's address changes", leader, leader)?;
-        let leads = self.ensemble.leader()?;
+        let leads = self.lab.ensemble.leader()?;
         let mut after = self.members.clone();
         for id in [leader, follower] {
             let server = self.server(id)?;
@@ -265,7 +249,7 @@ impl Matrix<'_> {
     }
 
     fn remove_leader(&mut self) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let mut after = self.members.clone();
         after.remove(&leader);
         self.change("the leader is removed", after, Way::Incremental)?;
@@ -275,9 +259,7 @@ impl Matrix<'_> {
     /// All members end and find each other again by what they wrote down.
     fn restart(&mut self) -> Result<()> {
         let ids: Vec<u8> = self.members.keys().copied().collect();
-        for id in &ids {
-            self.server(*id)?.kill()?;
-        }
+        self.lab.kill(&ids)?;
         for id in &ids {
             self.server(*id)?.start()?;
         }
@@ -287,18 +269,14 @@ impl Matrix<'_> {
     }
 
     fn shrink(&mut self) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let mut followers = self.followers()?;
         let gone = followers.split_off(followers.len().saturating_sub(2));
         let mut after = self.members.clone();
         after.retain(|id, _| !gone.contains(id));
         self.change("five become three", after, Way::Whole)?;
 
-        let load = self.load.take().context("the load was stopped before")?;
-        let acknowledged = load.stop()?;
-        let gone = self.stopped();
-        self.ensemble.servers.retain(|s| !gone.contains(&s.id));
-        kill_loop::check(&mut self.ensemble, &acknowledged).context("three members")?;
+        let acknowledged = self.lab.check().context("three members")?;
         self.summary.nodes = acknowledged.nodes();
 
         // Whoever led three is not the last one.
@@ -311,7 +289,7 @@ impl Matrix<'_> {
     }
 
     fn change(&mut self, what: &str, after: Members, way: Way) -> Result<()> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         self.change_led(what, after, way, leader)
     }
 
@@ -334,7 +312,7 @@ impl Matrix<'_> {
             .with_context(|| format!("{what}: {} led, server {leader}", kind.name()))?;
         let gone: Vec<u8> = self.members.keys().copied().collect();
         for id in gone.into_iter().filter(|id| !after.contains_key(id)) {
-            self.server(id)?.terminate()?;
+            self.lab.terminate(id)?;
         }
         self.members = after;
         self.goes_on().with_context(|| what.to_owned())?;
@@ -375,28 +353,22 @@ impl Matrix<'_> {
                 self.server(id)?.client_address()
             };
             let ask = thread::spawn(move || reconfigure(address, asked));
-            let latest = *self.random.choose(&DEATHS_MAX_US).unwrap_or(&0);
-            let micros = u64::try_from(self.random.below(latest))?;
+            let latest = *self.lab.random.choose(&DEATHS_MAX_US).unwrap_or(&0);
+            let micros = u64::try_from(self.lab.random.below(latest))?;
             thread::sleep(Duration::from_micros(micros));
-            self.server(leader)?.kill()?;
+            self.lab.kill(&[leader])?;
             self.server(leader)?.start()?;
             self.summary.losses += 1;
             // Whether it was answered says nothing: the leader may have died after that, or before.
             drop(ask.join());
         }
-        let asked = bring(
-            &mut self.ensemble,
-            &self.members,
-            after,
-            way,
-            &mut self.random,
-        )?;
+        let asked = bring(self.lab, &self.members, after, way)?;
         self.summary.survived += u32::from(self.loses && asked == 0);
         Ok(())
     }
 
     fn settled(&mut self, after: &Members) -> Result<()> {
-        let version = settled(&mut self.ensemble, after)?;
+        let version = settled(&mut self.lab.ensemble, after)?;
         ensure!(
             version >= self.version,
             "version {version:x} after {:x}",
@@ -407,7 +379,7 @@ impl Matrix<'_> {
     }
 
     fn goes_on(&mut self) -> Result<()> {
-        if let Some(load) = &self.load {
+        if let Some(load) = self.lab.load() {
             return load.wait_progress(GOES_ON, SETTLE);
         }
         let path = format!("/after-{}", self.summary.changes);
@@ -432,22 +404,20 @@ impl Matrix<'_> {
     fn anyone(&mut self, except: &[u8]) -> Result<u8> {
         let mut ids: Vec<u8> = self.members.keys().copied().collect();
         ids.retain(|id| !except.contains(id));
-        self.random.choose(&ids).copied().context("nobody to ask")
+        self.lab
+            .random
+            .choose(&ids)
+            .copied()
+            .context("nobody to ask")
     }
 
     fn followers(&mut self) -> Result<Vec<u8>> {
-        let leader = self.ensemble.leader()?;
+        let leader = self.lab.ensemble.leader()?;
         let ids = self.members.keys().copied();
         Ok(ids.filter(|id| *id != leader).collect())
     }
 
-    fn stopped(&self) -> Vec<u8> {
-        let servers = self.ensemble.servers.iter();
-        let stopped = servers.filter(|server| !server.is_started());
-        stopped.map(|server| server.id).collect()
-    }
-
     fn server(&mut self, id: u8) -> Result<&mut Server> {
-        self.ensemble.server(id)
+        self.lab.server(id)
     }
 }

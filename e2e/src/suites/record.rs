@@ -32,7 +32,7 @@ pub fn read(suite: &str) -> Result<TestResults> {
                 "passed" => TestResult::Passed,
                 "failed" => TestResult::Failed(String::new()),
                 "skipped" => TestResult::Skipped(String::new()),
-                other => anyhow::bail!("{other} is no verdict"),
+                other => anyhow::bail!("{other} is no result"),
             };
             Ok((name.to_owned(), result))
         })

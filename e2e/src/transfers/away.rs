@@ -1,15 +1,9 @@
 //! When which server was down: its own clients may lose their connections then, nobody else may.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use crate::lab::programs::now_ms;
 
 /// How much later a client may tell that its server is gone, ms.
 const LATE_MS: u64 = 1_000;
-
-/// Milliseconds since 1970.
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(0)
-}
 
 /// A connection that a client lost.
 #[derive(Debug, Clone)]

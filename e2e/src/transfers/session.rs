@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use super::Shared;
-use super::away::{Loss, now_ms};
+use super::away::Loss;
+use crate::lab::programs::now_ms;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Failure};
 

@@ -89,7 +89,7 @@ pub fn print(heard: &(u8, Item)) -> String {
     let text = match item {
         Item::Greeting(fields) => format!("greeting {}", reply::print(fields)),
         Item::Reply(op, fields) => {
-            let name = super::request::name(*op).unwrap_or("unknown");
+            let name = super::text::name(*op).unwrap_or("unknown");
             format!("reply to {name} {}", reply::print(fields))
         }
         Item::Event(fields) => format!("event {}", reply::print(fields)),

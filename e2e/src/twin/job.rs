@@ -9,7 +9,7 @@ use super::random::Maker;
 use super::scenarios::{self, Setup};
 use super::script::{Step, print};
 use super::shrink::{self, Found};
-use crate::faults::random::Random;
+use crate::lab::random::Random;
 use crate::peers::{Kind, Settings};
 use crate::progress::Progress;
 
@@ -214,7 +214,7 @@ fn settings() -> Settings {
 /// When the answers differ.
 pub fn scenarios(progress: &Progress, kinds: [Kind; 2], filter: &str) -> Result<usize> {
     let (mut count, mut failed) = (0, Vec::new());
-    for setup in scenarios::all() {
+    for setup in scenarios::all()? {
         let (ran, wrong) = run_setup(progress, kinds, &setup, filter)?;
         count += ran;
         failed.extend(wrong);

@@ -105,7 +105,7 @@ impl Pair {
         for side in &mut self.sides {
             let ended = side.end();
             // A script may have killed its servers, or what it shows may have.
-            let deadly = |line: &Line| line.step == Step::Cut || line.differs.is_some();
+            let deadly = |line: &Line| line.step == Step::LoseQuorum || line.differs.is_some();
             if found.is_none() && !lines.iter().any(deadly) {
                 ended?;
             }
@@ -114,7 +114,7 @@ impl Pair {
     }
 
     fn step(&mut self, step: &Step) -> Result<[Heards; 2]> {
-        if *step == Step::Cut {
+        if *step == Step::LoseQuorum {
             for index in 0..2 {
                 self.cut(index)?;
             }
@@ -160,12 +160,12 @@ impl Pair {
     /// What is wrong with the answers; nothing when all is as it should be.
     fn judge(&self, line: &Line, [left, right]: &[Heards; 2]) -> Option<String> {
         let [left_kind, right_kind] = self.kinds;
-        let Some(differs) = line.differs.filter(|_| left_kind != right_kind) else {
+        let Some(differs) = line.differs.as_ref().filter(|_| left_kind != right_kind) else {
             return (left != right).then(|| compared(self.kinds, left, right));
         };
         let wanted = |kind: Kind| match kind {
-            Kind::Apache => differs.apache,
-            Kind::Quorate => differs.quorate,
+            Kind::Apache => &differs.apache,
+            Kind::Quorate => &differs.quorate,
         };
         let has = |heard: &Heards, kind: Kind| print_all(heard).contains(wanted(kind));
         (!has(left, left_kind) || !has(right, right_kind)).then(|| {

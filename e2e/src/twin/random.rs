@@ -8,7 +8,7 @@
 use super::ops;
 use super::request::{Field, Request, Text, op};
 use super::script::{Hello, Place, Session, Step};
-use crate::faults::random::Random;
+use crate::lab::random::Random;
 
 /// Steps of one script.
 const STEPS: usize = 60;

@@ -1,10 +1,7 @@
-//! Requests as lists of fields, so that wrong ones can be made as well as right ones, and printed
-//! as the call that makes them.
+//! Requests as lists of fields, so that wrong ones can be made as well as right ones.
 //!
 //! Source: `docs/differences.md` names what is compared; the layouts are those of Apache's
 //! `zookeeper.jute`.
-
-use std::fmt;
 
 /// The numbers of the operations.
 #[allow(missing_docs, reason = "each is the name of Apache's operation")]
@@ -78,11 +75,11 @@ pub enum Field {
 
 /// A string, or null.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Text(Option<Vec<u8>>);
+pub struct Text(pub(super) Option<Vec<u8>>);
 
 /// Bytes, or null.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Data(Option<Vec<u8>>);
+pub struct Data(pub(super) Option<Vec<u8>>);
 
 /// A list of ACL entries, or null; as a string `"31 world:anyone; 1 ip:~"`, where `~` is null.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +87,7 @@ pub struct Acls(Option<Vec<Entry>>);
 
 /// A list of strings, any of them null, or null.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Paths(Option<Vec<Text>>);
+pub struct Paths(pub(super) Option<Vec<Text>>);
 
 impl From<()> for Text {
     fn from((): ()) -> Self {
@@ -105,11 +102,6 @@ impl From<&str> for Text {
 impl From<String> for Text {
     fn from(text: String) -> Self {
         Self(Some(text.into()))
-    }
-}
-impl<const N: usize> From<&[u8; N]> for Text {
-    fn from(text: &[u8; N]) -> Self {
-        Self(Some(text.to_vec()))
     }
 }
 impl From<()> for Data {
@@ -127,12 +119,16 @@ impl From<Vec<u8>> for Data {
         Self(Some(data))
     }
 }
-impl From<&str> for Data {
-    fn from(data: &str) -> Self {
-        Self(Some(data.into()))
-    }
-}
 impl Acls {
+    /// As a string; `None` for null.
+    pub(super) fn text(&self) -> Option<String> {
+        let entries = self.0.as_ref()?.iter().map(|Entry { perms, scheme, id }| {
+            let [scheme, id] = [scheme, id].map(|part| part.as_deref().unwrap_or("~"));
+            format!("{perms} {scheme}:{id}")
+        });
+        Some(entries.collect::<Vec<_>>().join("; "))
+    }
+
     /// Whether an entry has a null in it.
     #[must_use]
     pub fn has_null(&self) -> bool {
@@ -392,133 +388,4 @@ fn multi_header(out: &mut Vec<u8>, op: i32, done: bool) {
     out.extend_from_slice(&op.to_be_bytes());
     out.push(u8::from(done));
     out.extend_from_slice(&(-1i32).to_be_bytes());
-}
-
-impl fmt::Display for Text {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(bytes) = &self.0 else {
-            return f.write_str("()");
-        };
-        match std::str::from_utf8(bytes) {
-            Ok(text) => write!(f, "{text:?}"),
-            Err(_) => write!(f, "b\"{}\"", bytes.escape_ascii()),
-        }
-    }
-}
-
-impl fmt::Display for Field {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Int(n) => write!(f, "{n}"),
-            Self::Long(n) | Self::Zxid(n) => write!(f, "{n}"),
-            Self::Bool(b) => write!(f, "{b}"),
-            Self::Data(Data(None)) | Self::Acl(Acls(None)) | Self::Paths(Paths(None)) => {
-                f.write_str("()")
-            }
-            Self::Text(text) => write!(f, "{text}"),
-            Self::Data(Data(Some(bytes))) if bytes.len() > 200 => {
-                write!(f, "vec![b'x'; {}]", bytes.len())
-            }
-            Self::Data(Data(Some(bytes))) | Self::Raw(bytes) => {
-                write!(f, "b\"{}\"", bytes.escape_ascii())
-            }
-            Self::Acl(Acls(Some(entries))) => {
-                f.write_str("\"")?;
-                for (i, entry) in entries.iter().enumerate() {
-                    let separator = if i == 0 { "" } else { "; " };
-                    let scheme = entry.scheme.as_deref().unwrap_or("~");
-                    let id = entry.id.as_deref().unwrap_or("~");
-                    write!(f, "{separator}{} {scheme}:{id}", entry.perms)?;
-                }
-                f.write_str("\"")
-            }
-            Self::Paths(Paths(Some(paths))) => {
-                f.write_str("[")?;
-                for (i, path) in paths.iter().enumerate() {
-                    write!(f, "{}{path}", if i == 0 { "" } else { ", " })?;
-                }
-                f.write_str("]")
-            }
-            Self::Ops(ops) => {
-                f.write_str("vec![")?;
-                for (i, request) in ops.iter().enumerate() {
-                    write!(f, "{}{request}", if i == 0 { "" } else { ", " })?;
-                }
-                f.write_str("]")
-            }
-        }
-    }
-}
-
-/// The name of the function that makes a request with this operation.
-#[must_use]
-pub fn name(op: i32) -> Option<&'static str> {
-    let name = match op {
-        op::CREATE => "create",
-        op::DELETE => "delete",
-        op::EXISTS => "exists",
-        op::GET_DATA => "get",
-        op::SET_DATA => "set",
-        op::GET_ACL => "get_acl",
-        op::SET_ACL => "set_acl",
-        op::GET_CHILDREN => "children",
-        op::SYNC => "sync",
-        op::PING => "ping",
-        op::GET_CHILDREN2 => "children2",
-        op::CHECK => "check",
-        op::MULTI => "multi",
-        op::CREATE2 => "create2",
-        op::RECONFIG => "reconfig",
-        op::CHECK_WATCHES => "check_watches",
-        op::REMOVE_WATCHES => "remove_watches",
-        op::CREATE_CONTAINER => "create_container",
-        op::DELETE_CONTAINER => "delete_container",
-        op::CREATE_TTL => "create_ttl",
-        op::MULTI_READ => "multi_read",
-        op::AUTH => "auth",
-        op::SET_WATCHES => "set_watches",
-        op::SASL => "sasl",
-        op::GET_EPHEMERALS => "ephemerals",
-        op::COUNT => "count",
-        op::SET_WATCHES2 => "set_watches2",
-        op::ADD_WATCH => "add_watch",
-        op::WHO_AM_I => "who_am_i",
-        op::CLOSE => "close",
-        _ => return None,
-    };
-    Some(name)
-}
-
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut fields = self.fields.as_slice();
-        let mut tail = None;
-        if let [front @ .., Field::Raw(bytes)] = fields {
-            fields = front;
-            tail = Some(bytes);
-        }
-        match name(self.op) {
-            Some(name) => write!(f, "{name}(")?,
-            None => write!(f, "unknown({}", self.op)?,
-        }
-        // The type of an auth packet is ignored, and its function has no word for it.
-        let fields = match (self.op, fields) {
-            (op::AUTH, [_, rest @ ..]) => rest,
-            (_, fields) => fields,
-        };
-        for (i, field) in fields.iter().enumerate() {
-            write!(f, "{}{field}", if i == 0 { "" } else { ", " })?;
-        }
-        f.write_str(")")?;
-        if let Some(bytes) = tail {
-            write!(f, ".and(b\"{}\")", bytes.escape_ascii())?;
-        }
-        if let Some(xid) = self.xid {
-            write!(f, ".xid({xid})")?;
-        }
-        if let Some(cut) = self.cut {
-            write!(f, ".cut({cut})")?;
-        }
-        Ok(())
-    }
 }

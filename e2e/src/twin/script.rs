@@ -1,6 +1,4 @@
-//! What is done to a set of servers, step by step, and how it is printed.
-
-use std::fmt;
+//! What is done to a set of servers, step by step.
 
 use super::request::Request;
 
@@ -47,7 +45,7 @@ pub struct Hello {
     /// How many bytes are sent, when not all.
     pub cut: Option<usize>,
     /// With TLS: the name of the certificate that is shown, empty for none.
-    pub tls: Option<&'static str>,
+    pub tls: Option<String>,
 }
 
 impl Default for Hello {
@@ -87,7 +85,7 @@ pub enum Step {
     /// Let time pass, in milliseconds.
     Pause(u64),
     /// End all servers but the lowest-numbered follower, and wait until it serves reads alone.
-    Cut,
+    LoseQuorum,
 }
 
 /// A negotiation by DIGEST-MD5, right or wrong.
@@ -101,19 +99,6 @@ pub struct Login {
     pub realm: Option<String>,
     /// Another service than `zookeeper/zk-sasl-md5`.
     pub uri: Option<String>,
-}
-
-impl Login {
-    /// As it should be.
-    #[must_use]
-    pub fn of(user: &str, password: &str) -> Self {
-        Self {
-            user: user.to_owned(),
-            password: password.to_owned(),
-            realm: None,
-            uri: None,
-        }
-    }
 }
 
 impl Step {
@@ -130,7 +115,7 @@ impl Step {
             | Self::Until(..)
             | Self::Login(..)
             | Self::Pause(_)
-            | Self::Cut => true,
+            | Self::LoseQuorum => true,
         }
     }
 }
@@ -145,12 +130,12 @@ pub struct Line {
 }
 
 /// A difference on purpose; see `docs/differences.md`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Differs {
     /// What Apache's answers contain, as they are printed.
-    pub apache: &'static str,
+    pub apache: String,
     /// What ours contain.
-    pub quorate: &'static str,
+    pub quorate: String,
 }
 
 impl From<Step> for Line {
@@ -162,103 +147,9 @@ impl From<Step> for Line {
     }
 }
 
-impl Step {
-    /// The same step, with answers that differ on purpose.
-    #[must_use]
-    pub fn differs(self, apache: &'static str, quorate: &'static str) -> Line {
-        Line {
-            step: self,
-            differs: Some(Differs { apache, quorate }),
-        }
-    }
-}
-
-/// Opens a session at the leader.
-#[must_use]
-pub fn open(conn: u8) -> Step {
-    open_at(conn, Place::Leader)
-}
-
-/// Opens a session.
-#[must_use]
-pub fn open_at(conn: u8, place: Place) -> Step {
-    Step::Open(conn, place, Hello::default())
-}
-
-/// Connects with a connect request of any kind.
-#[must_use]
-pub fn hello(conn: u8, place: Place, hello: Hello) -> Step {
-    Step::Open(conn, place, hello)
-}
-
-/// Comes back to a session.
-#[must_use]
-pub fn renew(conn: u8, place: Place, of: u8) -> Step {
-    let hello = Hello {
-        session: Session::Of(of),
-        ..Hello::default()
-    };
-    Step::Open(conn, place, hello)
-}
-
-/// Sends requests, pipelined.
-#[must_use]
-pub fn send<const N: usize>(conn: u8, requests: [Request; N]) -> Step {
-    Step::Send(conn, requests.into())
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Open(conn, Place::Leader, hello) if *hello == Hello::default() => {
-                write!(f, "open({conn})")
-            }
-            Self::Open(conn, place, hello) if *hello == Hello::default() => {
-                write!(f, "open_at({conn}, Place::{place:?})")
-            }
-            Self::Open(conn, place, hello) => {
-                write!(f, "hello({conn}, Place::{place:?}, {hello:?})")
-            }
-            Self::Send(conn, requests) => {
-                write!(f, "send({conn}, [")?;
-                for request in requests {
-                    write!(f, "\n    {request},")?;
-                }
-                f.write_str("\n])")
-            }
-            Self::Raw(conn, bytes) => {
-                write!(
-                    f,
-                    "Step::Raw({conn}, b\"{}\".to_vec())",
-                    bytes.escape_ascii()
-                )
-            }
-            Self::Until(conn, request, error) => {
-                write!(f, "Step::Until({conn}, {request}, {error})")
-            }
-            Self::Tcp(..)
-            | Self::Drop(_)
-            | Self::Word(..)
-            | Self::Login(..)
-            | Self::Pause(_)
-            | Self::Cut => write!(f, "Step::{self:?}"),
-        }
-    }
-}
-
-/// Prints steps as the list that a scenario is.
+/// Prints steps as they stand in a scenario.
 #[must_use]
 pub fn print(steps: &[Step]) -> String {
-    let mut out = String::from("[\n");
-    for step in steps {
-        for line in step.to_string().lines() {
-            out.push_str("    ");
-            out.push_str(line);
-            out.push('\n');
-        }
-        out.pop();
-        out.push_str(",\n");
-    }
-    out.push(']');
-    out
+    let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();
+    steps.join("\n")
 }

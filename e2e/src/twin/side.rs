@@ -194,7 +194,7 @@ impl Side {
             Step::Open(conn, place, hello) => {
                 let bytes = self.greeting(hello);
                 self.conns.remove(conn);
-                let conn = self.connect(*conn, *place, hello.tls)?;
+                let conn = self.connect(*conn, *place, hello.tls.as_deref())?;
                 conn.link.send(&bytes);
             }
             Step::Tcp(conn, place) => {
@@ -211,7 +211,7 @@ impl Side {
                 self.conns.remove(conn);
             }
             Step::Pause(millis) => std::thread::sleep(Duration::from_millis(*millis) / 2),
-            Step::Word(..) | Step::Until(..) | Step::Login(..) | Step::Cut => {}
+            Step::Word(..) | Step::Until(..) | Step::Login(..) | Step::LoseQuorum => {}
         }
         Ok(())
     }
@@ -269,7 +269,7 @@ impl Side {
                     out.push((*conn, Item::Text(format!("proof {right}").into_bytes())));
                 }
             }
-            Step::Tcp(..) | Step::Drop(_) | Step::Pause(_) | Step::Cut => {}
+            Step::Tcp(..) | Step::Drop(_) | Step::Pause(_) | Step::LoseQuorum => {}
         }
         if step.disturbs() {
             let own = own(step);
@@ -477,7 +477,7 @@ fn own(step: &Step) -> Option<u8> {
         | Step::Raw(conn, _)
         | Step::Until(conn, ..)
         | Step::Login(conn, _) => Some(*conn),
-        Step::Drop(_) | Step::Word(..) | Step::Pause(_) | Step::Cut => None,
+        Step::Drop(_) | Step::Word(..) | Step::Pause(_) | Step::LoseQuorum => None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The client's side of TLS: certificates by name, from the files beside the scenarios.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -8,12 +8,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
+use super::scenarios::DIRECTORY;
+use crate::docs::root;
+
 /// A file of the tests' own authority and its certificates.
 #[must_use]
 pub fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("src/twin/scenarios/tls")
-        .join(format!("{name}.pem"))
+    root().join(DIRECTORY).join(format!("tls/{name}.pem"))
 }
 
 /// A client that shows the certificate `name`, or none where that is empty.

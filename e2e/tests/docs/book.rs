@@ -1,7 +1,6 @@
 //! The book is complete, and a reader who follows its links gets somewhere.
 
 use std::fs;
-use std::path::Path;
 
 use quorate_e2e::docs::{DOCS, book, links, root};
 
@@ -46,6 +45,5 @@ fn links_are_those_of_the_pages_that_people_write() {
 /// What is not in the book and links to it.
 #[test]
 fn readme_links_to_what_is_there() {
-    let dead = links::dead_files(&root(), Path::new("README.md")).unwrap();
-    assert!(dead.is_empty(), "README.md: {dead:?}");
+    assert!(links::check(&root(), "README.md").unwrap() > 10);
 }

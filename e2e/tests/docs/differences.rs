@@ -2,7 +2,7 @@
 //! these are there.
 //!
 //! A test is named by its file, from the root of the checkout, and what stands in it, with `::` between them: the
-//! function of a test in Rust; the name of a scenario that Apache's server and ours are asked; a mistake that the
+//! function of a test in Rust; the name of a scenario in a text file; a mistake that the
 //! simulator must find, in the list of the core; a command of a page that is run.
 
 use std::collections::BTreeSet;
@@ -14,8 +14,8 @@ use quorate_e2e::docs::{DOCS, root};
 use quorate_e2e::twin::scenarios;
 
 const PAGE: &str = "docs/differences.md";
+const PROTOCOL_SCENARIOS: &str = "server/core/tests/scenarios";
 const MISTAKES: &str = "server/core/src/bugs.rs";
-const SCENARIOS: &str = "e2e/src/twin/scenarios/";
 
 /// A row of a table.
 #[derive(Debug, Default)]
@@ -102,10 +102,14 @@ fn find(test: &str) -> Result<()> {
     let source = fs::read_to_string(root().join(file)).context("there is no such file")?;
     let is_there = if file == MISTAKES {
         mistakes(&source).contains(name)
-    } else if file.starts_with(SCENARIOS) {
-        let all = scenarios::all();
-        let mut all = all.iter().flat_map(|setup| &setup.scenarios);
-        all.any(|scenario| scenario.name == name) && source.contains(&format!("\"{name}\""))
+    } else if [scenarios::DIRECTORY, PROTOCOL_SCENARIOS]
+        .iter()
+        .any(|folder| file.starts_with(folder))
+    {
+        let mut names = source
+            .lines()
+            .filter_map(|line| line.strip_prefix("scenario "));
+        file.ends_with(".txt") && names.any(|found| found == name)
     } else if file
         .strip_prefix(DOCS)
         .is_some_and(|page| page.ends_with(".md"))
@@ -145,7 +149,7 @@ fn each_difference_has_its_test() {
 #[test]
 fn tests_that_there_are_not_are_found() {
     const HERE: &str = "e2e/tests/docs/differences.rs";
-    const CREATES: &str = "e2e/src/twin/scenarios/creates.rs";
+    const CREATES: &str = "e2e/twin/creates.txt";
     let row = |tests: &str| format!("| what | here |\n|---|---|\n| `a` thing | so{tests} |\n");
     let named = |tests: &str| row(&format!(" <!-- {tests} -->"));
     for good in [

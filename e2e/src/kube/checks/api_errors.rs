@@ -10,8 +10,8 @@ use super::operators::operator_pods;
 use super::{Bench, READY_LIMIT, wishes};
 use crate::cluster::bad_api::BadApi;
 use crate::cluster::control_plane::restart_api_server;
-use crate::faults::random::Random;
 use crate::kube::OPERATOR_NAMESPACE;
+use crate::lab::random::Random;
 
 /// Longest time for which the API server is gone, and in which an operator works before that, ms.
 const PAUSE_MAX_MS: usize = 6000;

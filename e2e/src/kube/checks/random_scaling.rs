@@ -11,8 +11,8 @@ use super::faults::check_all_there;
 use super::refusals::set;
 use super::scaling::delete_volumes_from;
 use super::{Bench, READY_LIMIT, manifest};
-use crate::faults::random::Random;
 use crate::kube::load::Load;
+use crate::lab::random::Random;
 
 const WRITERS: usize = 2;
 

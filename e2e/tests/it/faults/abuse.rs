@@ -1,7 +1,8 @@
 //! Garbage on every port, and kills at random points of a write load.
 
 use anyhow::Result;
-use quorate_e2e::faults::{garbage, kill_loop};
+use quorate_e2e::faults::garbage;
+use quorate_e2e::kill_loop;
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_e2e::faults::load::Load;
+use quorate_e2e::lab::load::Load;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Settings};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 

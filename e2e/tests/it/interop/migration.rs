@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_e2e::faults::{kill_loop, load::Load};
+use quorate_e2e::lab::{check, load::Load};
 use quorate_e2e::peers::client::flags::EPHEMERAL;
 use quorate_e2e::peers::ensemble::START_LIMIT;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Server, Settings, admin, wait_for};
@@ -101,7 +101,7 @@ fn votes_move_to_new_servers_and_back_with_sessions() -> Result<()> {
     new.start_all()?;
     new.wait_serving()?;
     load.wait_progress(50, START_LIMIT)?;
-    kill_loop::check(&mut new, &load.stop()?)
+    check::all(&new, &load.stop()?)
 }
 
 #[test]

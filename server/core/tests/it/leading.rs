@@ -149,7 +149,7 @@ fn a_sync_is_answered_when_a_quorum_follows_for_certain() {
 }
 
 #[test]
-fn who_only_just_connects_does_not_vouch_for_a_lead() {
+fn a_learner_that_only_just_connects_does_not_count_for_the_quorum() {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(2)]);
     let client = s.client();

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn truth_is_taken_from_properties_as_java_does_unless_it_protects() {
+    fn booleans_are_taken_from_properties_as_java_does_unless_they_protect() {
         let flag = |line: &str| {
             let r = reader(line);
             let (key, _) = line.split_once('=').unwrap();

@@ -1,0 +1,105 @@
+//! `kill -9` at random points of a write load, again and again: no acknowledged write may be lost.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+
+use crate::lab::Lab;
+use crate::peers::{Kind, Settings};
+use crate::progress::Progress;
+
+/// Longest time that the load runs between two kills.
+const BETWEEN_KILLS_MAX: Duration = Duration::from_millis(150);
+
+/// Threads that write.
+const WRITERS: usize = 4;
+
+/// What to do to whom.
+#[derive(Debug, Clone, Copy)]
+pub struct Plan {
+    /// Which program.
+    pub kind: Kind,
+    /// How many servers.
+    pub servers: usize,
+    /// How many times.
+    pub kills: u32,
+    /// Decides who is killed when.
+    pub seed: u64,
+}
+
+/// What came out.
+#[derive(Debug)]
+pub struct Summary {
+    /// Nodes that were acknowledged and found.
+    pub nodes: usize,
+    /// Longest time from a kill to the next acknowledged write.
+    pub longest_gap: Duration,
+}
+
+/// Runs the loop and checks every server afterwards.
+///
+/// # Errors
+/// When a write is lost, servers differ, or one does not come back; the text names the directory
+/// that is kept.
+pub fn run(progress: &Progress, plan: Plan) -> Result<Summary> {
+    progress.say(format!(
+        "kill loop: quorate-e2e killloop --kind {} --servers {} --kills {} --seed {}",
+        plan.kind.name().to_lowercase(),
+        plan.servers,
+        plan.kills,
+        plan.seed
+    ));
+    // Small snapshots often, so that kills hit them too.
+    let settings = Settings {
+        extra: vec!["snapCount=2000".to_owned()],
+        ..Settings::default()
+    };
+    let lab = Lab::on_loopback(&vec![plan.kind; plan.servers], &settings, plan.seed)?;
+    lab.run(|lab| kill_and_check(progress, plan, lab))
+        .with_context(|| format!("seed {}", plan.seed))
+}
+
+fn kill_and_check(progress: &Progress, plan: Plan, lab: &mut Lab) -> Result<Summary> {
+    lab.start_servers()?;
+    lab.start_load(WRITERS, Duration::ZERO)?;
+    let mut longest_gap = Duration::ZERO;
+    for kill in 1..=plan.kills {
+        lab.wait_writes(1)
+            .with_context(|| format!("before kill {kill}"))?;
+        let micros = usize::try_from(BETWEEN_KILLS_MAX.as_micros())?;
+        thread::sleep(Duration::from_micros(lab.random.below(micros).try_into()?));
+        let victims = choose(lab);
+        lab.kill(&victims)?;
+        let killed = Instant::now();
+        lab.ensemble.start_all()?;
+        lab.wait_writes(1)
+            .with_context(|| format!("after kill {kill} of servers {victims:?}"))?;
+        longest_gap = longest_gap.max(killed.elapsed());
+        if plan.servers > 1 {
+            // The next kill must not find a minority, or it would test nothing but patience.
+            lab.ensemble.wait_serving()?;
+        }
+        if let Some(load) = lab.load().filter(|_| kill % 20 == 0) {
+            progress.say(format!(
+                "{kill} kills, {} writes acknowledged",
+                load.count()
+            ));
+        }
+    }
+    Ok(Summary {
+        nodes: lab.check()?.nodes(),
+        longest_gap,
+    })
+}
+
+/// The leader half of the time, any one else, now and then all.
+fn choose(lab: &mut Lab) -> Vec<u8> {
+    let ids = lab.ids();
+    let one = match lab.random.below(10) {
+        0..=4 => lab.ensemble.current_leader().or(ids.first().copied()),
+        5..=7 => lab.random.choose(&ids).copied(),
+        _ => return ids,
+    };
+    one.into_iter().collect()
+}

@@ -1,0 +1,117 @@
+//! Why clients lost their connections while servers were replaced.
+
+use anyhow::{Result, ensure};
+
+use crate::lab::programs::{Program, now_ms};
+use crate::peers::{Ensemble, Kind};
+
+/// How much later a client may tell that its server is gone, ms: they share the processors with the
+/// servers that start.
+const LATE_MS: u64 = 5_000;
+
+/// Ends a program, and tells what its clients saw.
+///
+/// # Errors
+/// When they saw what they should not have.
+pub(super) fn explain(program: Program, turns: &[Turn]) -> Result<String> {
+    let name = program.name;
+    let report = program.finish(|_| Ok(()))?;
+    let (mut stopped, mut apaches, mut turned, mut unexplained) = (0, 0, 0, Vec::new());
+    for (at_ms, port) in report.losses() {
+        match cause(at_ms, port, turns) {
+            Some(Cause::Stopped) => stopped += 1,
+            Some(Cause::ApachesChange) => apaches += 1,
+            Some(Cause::TurnedUnderApache) => turned += 1,
+            None => unexplained.push(describe(at_ms, port, turns)),
+        }
+    }
+    ensure!(
+        unexplained.is_empty(),
+        "{name}: connections lost that nobody stopped: {unexplained:?}"
+    );
+    Ok(format!(
+        "{name}: {} operations, {} events, no error, no session lost; connections lost: \
+             {stopped} to servers that were stopped, {apaches} that Apache's servers close at each \
+             leader change, {turned} to a server that changed its role under a leader of Apache's",
+        report.operations, report.events
+    ))
+}
+
+/// Why a connection was lost.
+enum Cause {
+    /// Its server was stopped.
+    Stopped,
+    /// Its server is one of Apache's, and the leader or the members changed.
+    ApachesChange,
+    /// Its server became a follower under a leader of Apache's, to whom a server that connects again
+    /// is another one: the first write of each session is refused as that of one that moved.
+    TurnedUnderApache,
+}
+
+/// A time in which something was done to the ensemble.
+#[derive(Debug)]
+pub(super) struct Turn {
+    from_ms: u64,
+    until_ms: u64,
+    /// Whom it was done to, by client port.
+    stopped: Option<u16>,
+    /// The ports of Apache's servers.
+    apaches: Vec<u16>,
+    /// The port of the server that gets another role under a leader of Apache's, if any.
+    turned: Option<u16>,
+}
+
+impl Turn {
+    /// Begins; `stopped` is the server that will be stopped, if any.
+    pub(super) fn begin(ensemble: &Ensemble, stopped: Option<u16>) -> Self {
+        let servers = ensemble.servers.iter();
+        let apaches = servers.filter(|server| server.kind == Kind::Apache);
+        Self {
+            from_ms: now_ms(),
+            until_ms: u64::MAX,
+            stopped,
+            apaches: apaches.map(|server| server.ports.client).collect(),
+            turned: None,
+        }
+    }
+
+    /// This server is to get another role under a leader of Apache's.
+    pub(super) fn turns(&mut self, port: u16) {
+        self.turned = Some(port);
+    }
+
+    /// Everything is as it should be again.
+    pub(super) fn end(mut self) -> Self {
+        self.until_ms = now_ms() + LATE_MS;
+        self
+    }
+}
+
+fn cause(at_ms: u64, port: u16, turns: &[Turn]) -> Option<Cause> {
+    let meanwhile = || {
+        let hit = |turn: &&Turn| (turn.from_ms..=turn.until_ms).contains(&at_ms);
+        turns.iter().filter(hit)
+    };
+    if meanwhile().any(|turn| turn.stopped == Some(port)) {
+        Some(Cause::Stopped)
+    } else if meanwhile().any(|turn| turn.apaches.contains(&port)) {
+        Some(Cause::ApachesChange)
+    } else if meanwhile().any(|turn| turn.turned == Some(port)) {
+        Some(Cause::TurnedUnderApache)
+    } else {
+        None
+    }
+}
+
+fn describe(at_ms: u64, port: u16, turns: &[Turn]) -> String {
+    let before = turns.iter().rposition(|turn| turn.from_ms <= at_ms);
+    let turn = before.and_then(|n| Some((n, turns.get(n)?)));
+    match turn {
+        Some((n, turn)) => format!(
+            "port {port}, {} ms after change {} began",
+            at_ms.saturating_sub(turn.from_ms),
+            n + 1
+        ),
+        None => format!("port {port}, before all changes"),
+    }
+}

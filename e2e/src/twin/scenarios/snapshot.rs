@@ -1,0 +1,38 @@
+//! A snapshot for counters at their end: 2^31 creations are too many for a test. The layout is that of Apache's
+//! `FileSnap` and `DataTree`.
+
+/// A snapshot with the nodes that are always there, and `/o`, which claims to have had `counter` children.
+pub(super) fn with_counter(counter: i32) -> Vec<u8> {
+    let mut out = b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff".to_vec();
+    // No sessions, no ACLs.
+    out.extend_from_slice(&[0; 8]);
+    let nodes = [
+        ("", 2),
+        ("/o", counter),
+        ("/zookeeper", 0),
+        ("/zookeeper/config", 0),
+        ("/zookeeper/quota", 0),
+    ];
+    for (path, creations) in nodes {
+        put(&mut out, path.as_bytes());
+        put(&mut out, b"");
+        // Everybody may do everything.
+        out.extend_from_slice(&(-1i64).to_be_bytes());
+        // czxid, mzxid, ctime, mtime, version.
+        out.extend_from_slice(&[0; 36]);
+        out.extend_from_slice(&i32::to_be_bytes(creations));
+        // aversion, ephemeralOwner, pzxid.
+        out.extend_from_slice(&[0; 20]);
+    }
+    put(&mut out, b"/");
+    let sum = simd_adler32::adler32(&out.as_slice());
+    out.extend_from_slice(&u64::from(sum).to_be_bytes());
+    put(&mut out, b"/");
+    out
+}
+
+fn put(out: &mut Vec<u8>, bytes: &[u8]) {
+    let length = i32::try_from(bytes.len()).unwrap_or(i32::MAX);
+    out.extend_from_slice(&length.to_be_bytes());
+    out.extend_from_slice(bytes);
+}

@@ -1,0 +1,219 @@
+//! A step as text: a line at the left margin, and for requests the indented lines below it.
+
+use std::fmt;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use super::arguments::{Arguments, Value, print, print_hex};
+use super::requests;
+use crate::twin::request::Request;
+use crate::twin::script::{Differs, Hello, Line, Login, Place, Session, Step};
+
+const PLACES: [(&str, Place); 3] = [
+    ("leader", Place::Leader),
+    ("follower", Place::Follower),
+    ("other-follower", Place::OtherFollower),
+];
+
+/// Reads the lines of a script, which have no comments and no empty lines among them.
+///
+/// # Errors
+/// With the first line that is wrong.
+pub fn parse(text: &[&str]) -> Result<Vec<Line>> {
+    let mut lines: Vec<Line> = Vec::new();
+    for block in text.chunk_by(|_, next| next.starts_with(' ')) {
+        let Some((first, below)) = block.split_first() else {
+            continue;
+        };
+        let read = match (first.strip_prefix("differs "), below) {
+            (Some(rest), []) => differs(rest, lines.last_mut()),
+            _ => step(first, below).map(|step| lines.push(step.into())),
+        };
+        read.with_context(|| format!("in `{first}`"))?;
+    }
+    Ok(lines)
+}
+
+fn differs(rest: &str, line: Option<&mut Line>) -> Result<()> {
+    let mut arguments = Arguments::parse(rest)?;
+    let mut text = |name| arguments.text(name)?.context("write apache= and quorate=");
+    line.context("there is no step before it")?.differs = Some(Differs {
+        apache: text("apache")?,
+        quorate: text("quorate")?,
+    });
+    arguments.finish()
+}
+
+fn step(first: &str, below: &[&str]) -> Result<Step> {
+    let numbered = first.split_once("> ");
+    let numbered = numbered.and_then(|(conn, rest)| Some((conn.parse::<u8>().ok()?, rest)));
+    let (conn, rest) = numbered.map_or((None, first), |(conn, rest)| (Some(conn), rest));
+    let mut arguments = Arguments::parse(rest)?;
+    let verb = arguments.positional("step")?.text()?;
+    let step = match (conn, verb.as_str()) {
+        (None, "word") => {
+            let word = arguments.positional("word")?.bytes()?;
+            Step::Word(place(&mut arguments)?, word)
+        }
+        (None, "pause") => Step::Pause(arguments.positional("time")?.number()?),
+        (None, "lose-quorum") => Step::LoseQuorum,
+        (None, _) => bail!("there is no such step; one of a connection begins like `0> `"),
+        (Some(conn), "connect") => Step::Open(conn, place(&mut arguments)?, hello(&mut arguments)?),
+        (Some(conn), "tcp") => Step::Tcp(conn, place(&mut arguments)?),
+        (Some(conn), "disconnect") => Step::Drop(conn),
+        (Some(conn), "raw") => Step::Raw(conn, arguments.positional("data")?.bytes()?),
+        (Some(conn), "login") => Step::Login(conn, login(&mut arguments)?),
+        (Some(conn), "until") => {
+            let error = arguments.positional("error")?.number()?;
+            let request = std::mem::replace(&mut arguments, Arguments::parse("")?);
+            Step::Until(conn, requests::parse(request, Vec::new())?, error)
+        }
+        (Some(conn), _) => {
+            let first = format!("{}{rest}", " ".repeat(first.len() - rest.len()));
+            let all = [&[first.as_str()], below].concat();
+            return Ok(Step::Send(conn, burst(&all)?));
+        }
+    };
+    ensure!(below.is_empty(), "only requests continue on the next line");
+    arguments.finish()?;
+    Ok(step)
+}
+
+/// Requests with equal indentation. What is indented more belongs to the one above.
+fn burst(lines: &[&str]) -> Result<Vec<Request>> {
+    let indentation = |line: &str| line.len() - line.trim_start().len();
+    let margin = lines.first().map_or(0, |line| indentation(line));
+    let blocks = lines.chunk_by(|_, next| indentation(next) > margin);
+    let request = |(first, below): (&&str, &[&str])| {
+        let read = || {
+            ensure!(indentation(first) == margin, "it is not aligned");
+            requests::parse(Arguments::parse(first)?, burst(below)?)
+        };
+        read().with_context(|| format!("`{}`", first.trim()))
+    };
+    blocks.filter_map(<[_]>::split_first).map(request).collect()
+}
+
+fn place(arguments: &mut Arguments) -> Result<Place> {
+    let Some(at) = arguments.named("at") else {
+        return Ok(Place::Leader);
+    };
+    let found = PLACES.into_iter().find(|(name, _)| at.is(name));
+    Ok(found
+        .context("at= is leader, follower or other-follower")?
+        .1)
+}
+
+fn hello(arguments: &mut Arguments) -> Result<Hello> {
+    let mut hello = Hello::default();
+    if let Some(of) = arguments.number("session")? {
+        hello.session = Session::Of(of);
+    } else if let Some(of) = arguments.number("forged")? {
+        hello.session = Session::Forged(of);
+    } else if let Some(id) = arguments.number("stranger")? {
+        hello.session = Session::Stranger(id);
+    }
+    if let Some(length) = arguments.named("password") {
+        hello.password = length.nullable().map(Value::number).transpose()?;
+    }
+    if arguments.flag("readOnly") {
+        hello.read_only = Some(true);
+    } else if arguments.flag("oldClient") {
+        hello.read_only = None;
+    }
+    hello.version = arguments.number("version")?.unwrap_or(hello.version);
+    hello.timeout = arguments.number("timeout")?.unwrap_or(hello.timeout);
+    hello.seen = arguments.number("seen")?;
+    hello.cut = arguments.number("cut")?;
+    hello.tls = arguments.text("tls")?;
+    Ok(hello)
+}
+
+fn login(arguments: &mut Arguments) -> Result<Login> {
+    Ok(Login {
+        user: arguments.positional("user")?.text()?,
+        password: arguments.positional("password")?.text()?,
+        realm: arguments.text("realm")?,
+        uri: arguments.text("uri")?,
+    })
+}
+
+/// ` NAME=VALUE`, or nothing.
+fn option(name: &str, value: Option<impl fmt::Display>) -> String {
+    value.map_or(String::new(), |value| format!(" {name}={value}"))
+}
+
+fn text(text: &str) -> String {
+    print(text.as_bytes())
+}
+
+fn at(place: Place) -> String {
+    let found = PLACES.into_iter().find(|(_, known)| *known == place);
+    let found = found.filter(|_| place != Place::Leader);
+    option("at", found.map(|(name, _)| name))
+}
+
+impl fmt::Display for Hello {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plain = Self::default();
+        let password = self.password.map_or("null".to_owned(), |n| n.to_string());
+        let options = [
+            match self.session {
+                Session::New => String::new(),
+                Session::Of(of) => format!(" session={of}"),
+                Session::Forged(of) => format!(" forged={of}"),
+                Session::Stranger(id) => format!(" stranger={id}"),
+            },
+            option(
+                "password",
+                (self.password != plain.password).then_some(password),
+            ),
+            option(
+                "version",
+                (self.version != plain.version).then_some(self.version),
+            ),
+            option(
+                "timeout",
+                (self.timeout != plain.timeout).then_some(self.timeout),
+            ),
+            option("seen", self.seen),
+            option("cut", self.cut),
+            option("tls", self.tls.as_deref().map(text)),
+        ];
+        f.write_str(&options.concat())?;
+        match self.read_only {
+            Some(false) => Ok(()),
+            Some(true) => f.write_str(" readOnly"),
+            None => f.write_str(" oldClient"),
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Open(conn, place, hello) => write!(f, "{conn}> connect{}{hello}", at(*place)),
+            Self::Tcp(conn, place) => write!(f, "{conn}> tcp{}", at(*place)),
+            Self::Send(conn, requests) => {
+                let start = format!("{conn}> ");
+                let lines: Vec<String> = requests.iter().map(ToString::to_string).collect();
+                let indented = format!("\n{}", " ".repeat(start.len()));
+                write!(f, "{start}{}", lines.join("\n").replace('\n', &indented))
+            }
+            Self::Raw(conn, bytes) => write!(f, "{conn}> raw {}", print_hex(bytes)),
+            Self::Drop(conn) => write!(f, "{conn}> disconnect"),
+            Self::Word(place, word) => write!(f, "word {}{}", print(word), at(*place)),
+            Self::Until(conn, request, error) => write!(f, "{conn}> until {error} {request}"),
+            Self::Login(conn, login) => write!(
+                f,
+                "{conn}> login {} {}{}{}",
+                text(&login.user),
+                text(&login.password),
+                option("realm", login.realm.as_deref().map(text)),
+                option("uri", login.uri.as_deref().map(text)),
+            ),
+            Self::Pause(millis) => write!(f, "pause {millis}"),
+            Self::LoseQuorum => f.write_str("lose-quorum"),
+        }
+    }
+}

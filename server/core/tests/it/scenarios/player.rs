@@ -1,0 +1,207 @@
+//! Carries out the commands of one scenario, and puts the answers into words.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use zk_core::ConnId;
+use zk_wire::client::{ConnectResponse, ErrorCode, ReplyHeader, Request, WatcherEvent, event};
+use zk_wire::jute::Reader;
+
+use crate::asks::{create, exists};
+use crate::cluster::{Cluster, Got, NO_SESSION};
+
+struct Client {
+    server: i64,
+    conn: ConnId,
+    session: ConnectResponse,
+    sent: i32,
+    /// The xid and the operation of each request without a reply.
+    waiting: VecDeque<(i32, String)>,
+}
+
+pub(super) struct Player {
+    cluster: Cluster,
+    running: Vec<i64>,
+    clients: BTreeMap<String, Client>,
+    /// The digests that were shown; a tree is named by its place among them.
+    digests: Vec<u64>,
+}
+
+fn number(word: &str) -> i64 {
+    let number = word.parse();
+    number.unwrap_or_else(|_| panic!("{word:?} is not a number"))
+}
+
+impl Player {
+    /// Reads the first command of a scenario.
+    pub(super) fn new(words: &[&str]) -> Self {
+        let (voters, observers) = match words {
+            ["voters", voters] => (number(voters), 0),
+            ["voters", voters, "observers", observers] => (number(voters), number(observers)),
+            _ => panic!("a scenario begins with `voters N`, not with {words:?}"),
+        };
+        let member = |sid| {
+            let role = if sid > voters { ":observer" } else { "" };
+            format!("server.{sid}=host{sid}:2888:3888{role}\n")
+        };
+        let members: String = (1..=voters + observers).map(member).collect();
+        Self {
+            cluster: Cluster::new(&members),
+            running: Vec::new(),
+            clients: BTreeMap::new(),
+            digests: Vec::new(),
+        }
+    }
+
+    /// What a command shows, and what the clients get meanwhile. Equal lines in a row are counted.
+    pub(super) fn answer(&mut self, words: &[&str]) -> Vec<String> {
+        let lines = self.carry_out(words);
+        let counted = lines.chunk_by(PartialEq::eq).map(|run| match run.len() {
+            1 => run[0].clone(),
+            times => format!("{} ({times} times)", run[0]),
+        });
+        counted.collect()
+    }
+
+    fn carry_out(&mut self, words: &[&str]) -> Vec<String> {
+        let mut lines = Vec::new();
+        match words {
+            ["start", servers @ ..] => {
+                for sid in servers.iter().copied().map(number) {
+                    self.cluster.start(sid);
+                    self.running.push(sid);
+                }
+            }
+            ["kill", servers @ ..] => {
+                for sid in servers.iter().copied().map(number) {
+                    self.cluster.kill(sid);
+                    self.running.retain(|other| *other != sid);
+                }
+            }
+            ["wait", ms] => self.cluster.run(number(ms).try_into().unwrap()),
+            ["transfer", from] => self.cluster.transfer(number(from), None),
+            ["status"] => lines = self.status(),
+            ["trace", words @ ..] => {
+                lines = std::mem::take(&mut self.cluster.trace);
+                lines.retain(|line| match words {
+                    [] => !line.contains("Ping"),
+                    _ => words.iter().any(|word| line.contains(word)),
+                });
+            }
+            ["repeat", times, commands @ ..] => {
+                for n in 1..=number(times) {
+                    for command in commands.join(" ").replace("{n}", &n.to_string()).split(';') {
+                        let words: Vec<&str> = command.split_whitespace().collect();
+                        lines.extend(self.carry_out(&words));
+                    }
+                }
+            }
+            [name, "connect", server] => lines.push(self.connect(name, server, None)),
+            [name, "connect", server, "as", old] => {
+                lines.push(self.connect(name, server, Some(old)))
+            }
+            [name, request @ ..] if self.clients.contains_key(*name) => self.send(name, request),
+            _ => panic!("{words:?} is no command, and begins with no client"),
+        }
+        for (name, client) in &mut self.clients {
+            for got in self.cluster.take(client.conn) {
+                lines.push(format!("{name}: {}", client.describe(got)));
+            }
+        }
+        lines
+    }
+
+    fn status(&mut self) -> Vec<String> {
+        self.running.sort_unstable();
+        let line = |sid: &i64| {
+            let status = self.cluster.status(*sid);
+            if !self.digests.contains(&status.digest) {
+                self.digests.push(status.digest);
+            }
+            let tree = self.digests.iter().position(|d| *d == status.digest);
+            let tree = ('A'..).nth(tree.unwrap()).unwrap();
+            let role = match status.leader.filter(|_| status.serving) {
+                None => "does not serve".to_owned(),
+                Some(leader) if leader == status.sid => "leads".to_owned(),
+                Some(leader) => format!("follows {leader}"),
+            };
+            format!(
+                "{sid} {role}: epoch {}, logged {}, applied {}, tree {tree} of {} nodes",
+                status.epoch.0, status.zxid_logged, status.zxid_applied, status.nodes
+            )
+        };
+        self.running.iter().map(line).collect()
+    }
+
+    fn connect(&mut self, name: &str, server: &str, old: Option<&str>) -> String {
+        let old = old.map(|old| &self.clients[old].session);
+        let server = number(server);
+        let (conn, session) = self.cluster.connect(server, old);
+        let which = match session.session {
+            NO_SESSION => "no session",
+            id if old.is_some_and(|old| old.session == id) => "the same session",
+            _ => "a new session",
+        };
+        let line = format!("{name}: {which}, timeout {} ms", session.timeout_ms);
+        let client = Client {
+            server,
+            conn,
+            session,
+            sent: 0,
+            waiting: VecDeque::new(),
+        };
+        self.clients.insert(name.to_owned(), client);
+        line
+    }
+
+    fn send(&mut self, name: &str, words: &[&str]) {
+        let request = match *words {
+            ["create", path] => create(path, 0),
+            ["create", path, "ephemeral"] => create(path, 1),
+            ["exists", path] => exists(path, false),
+            ["exists", path, "watch"] => exists(path, true),
+            ["setData", path] => Request::SetData {
+                path: path.into(),
+                data: None,
+                version: -1,
+            },
+            ["sync", path] => Request::Sync {
+                path: Some(path.into()),
+            },
+            ["ping"] => Request::Ping,
+            ["closeSession"] => Request::CloseSession,
+            _ => panic!("{words:?} is no request"),
+        };
+        let client = self.clients.get_mut(name).unwrap();
+        client.sent += 1;
+        let xid = if request == Request::Ping {
+            -2
+        } else {
+            client.sent
+        };
+        client.waiting.push_back((xid, words[0].to_owned()));
+        self.cluster.send(client.server, client.conn, xid, request);
+    }
+}
+
+impl Client {
+    fn describe(&mut self, got: Got) -> String {
+        let mut reader = match got {
+            Got::Frame(frame) => Reader::unlimited(frame),
+            Got::Closed(why) => return format!("closed: {why}"),
+        };
+        let header = ReplyHeader::decode(&mut reader).unwrap();
+        if header.xid == event::EVENT_XID {
+            let event = WatcherEvent::decode(&mut reader).unwrap();
+            return format!("event {:?} {}", event.kind, event.path);
+        }
+        let (xid, operation) = self.waiting.pop_front().unwrap();
+        assert_eq!(header.xid.0, xid, "the reply to {operation} is due");
+        match header.err {
+            0 => format!("{operation} ok"),
+            error => format!(
+                "{operation} {}",
+                ErrorCode::from_wire(error).unwrap().name()
+            ),
+        }
+    }
+}
