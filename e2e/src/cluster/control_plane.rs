@@ -167,6 +167,8 @@ pub(super) fn scheduler(layout: &Layout, tools: &Tools, credentials: &Credential
             flag("leader-elect", false),
             flag("secure-port", 0),
             flag("profiling", false),
+            // It can miss that the claim of a pod was bound, and by default looks again after five minutes.
+            flag("pod-max-in-unschedulable-pods-duration", "5s"),
         ],
     )
 }
