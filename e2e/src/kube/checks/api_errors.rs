@@ -36,11 +36,11 @@ pub(super) fn api_server_is_restarted(bench: &Bench<'_>) -> Result<String> {
     Ok(format!("{restarts} restarts of the API server, {figures}"))
 }
 
-/// Between the operators and the API server stands one that has bad days.
+/// Between the operators and the API server stands a proxy that answers with errors.
 pub(super) fn api_server_returns_errors(bench: &Bench<'_>) -> Result<String> {
     let bad = BadApi::start(bench.layout, 1)?;
     reconnect_operators(bench)?;
-    let figures = wishes::under_load(bench, "/bad-days", || {
+    let figures = wishes::under_load(bench, "/api-errors", || {
         wishes::come_true(bench, || Ok(()), || Ok(()))
     })?;
     let dealt = bad.dealt().to_string();

@@ -10,7 +10,6 @@ use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::observers::{role, with_observers, zones};
 use super::refusals::set;
-use super::restarts::is_ready;
 use super::{Bench, as_before};
 use crate::kube::load::Load;
 use crate::kube::zke::{condition, pod_name};
@@ -109,11 +108,12 @@ fn state(bench: &Bench<'_>, pods_wanted: usize) -> Result<State> {
         let members = members.and_then(Value::as_array);
         role(pod) == Some("voter") && id.is_some_and(|id| members.is_some_and(|m| m.contains(&id)))
     };
-    let away = pods
-        .iter()
-        .filter(votes)
-        .filter(|pod| !is_ready(pod))
-        .count();
+    // Not `Ready`: after an outage of the API server, Kubernetes takes that from all pods of a node whose lease is late.
+    let is_away = |pod: &&Value| {
+        let ready = condition(pod, "ContainersReady").and_then(|c| c.get("status"));
+        ready != Some(&json!("True"))
+    };
+    let away = pods.iter().filter(votes).filter(is_away).count();
     if away > 1 {
         return Ok(State::Wrong(format!(
             "{away} voters are away at the same time"
