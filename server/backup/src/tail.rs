@@ -46,7 +46,7 @@ pub(crate) struct Part {
 pub(crate) enum Next {
     /// Nothing yet.
     Nothing,
-    /// These.
+    /// The next transactions.
     Part(Box<Part>),
     /// Some that the server does not have any more.
     Gap,

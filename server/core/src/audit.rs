@@ -36,7 +36,7 @@ pub enum Audited {
     },
     /// An ephemeral went with its session.
     EphemeralGone {
-        /// Whose.
+        /// The session that owned it.
         session: SessionId,
         /// Path of the node.
         path: String,

@@ -127,7 +127,7 @@ pub enum Input {
     },
     /// Any later frame of a client.
     ClientFrame {
-        /// Whose.
+        /// The connection that it came on.
         conn: ConnId,
         /// The decoded frame.
         frame: ClientFrame,
@@ -142,7 +142,7 @@ pub enum Input {
         /// What caused the election.
         cause: ElectionCause,
     },
-    /// Somebody vouches that this server's empty directory never held anything, so that an ensemble can
+    /// An operator confirms that this server's empty directory never held anything, so that an ensemble can
     /// be formed: answered by one of the events `Formed`, once that is durable, and `FormRefused`.
     Form,
     /// This server is about to stop: answered by the event `MayLeave` when the leader that it
@@ -346,7 +346,7 @@ pub enum Output {
     DialLeader {
         /// Odd number for the new connection.
         link: LinkId,
-        /// Whom.
+        /// The server to connect to.
         leader: Sid,
         /// Bound of all attempts, ms.
         patience_ms: u64,

@@ -350,7 +350,7 @@ pub enum PeerEvent {
     },
     /// An election ended after so many ms.
     Elected {
-        /// Whom.
+        /// The winner.
         leader: Sid,
         /// Time spent looking, ms.
         took_ms: u64,
@@ -375,7 +375,7 @@ pub enum PeerEvent {
     },
     /// A learner was synchronized.
     Synchronized {
-        /// Whom.
+        /// The id of the learner.
         sid: Sid,
         /// How it was synchronized.
         sync: Synchronization,
@@ -511,7 +511,7 @@ pub enum PeerEvent {
     },
     /// The data of this server is not that of a quorum; said by itself and by the leader.
     Outvoted {
-        /// Whose.
+        /// The server whose data differs.
         sid: Sid,
     },
     /// Servers have different data, and no quorum has the same.

@@ -42,7 +42,7 @@ pub enum Refused {
     /// The ticket is over.
     #[error("the ticket of {client} expired {seconds} s ago: the client must log in again")]
     Expired {
-        /// Whose.
+        /// The principal in the ticket.
         client: String,
         /// How long ago.
         seconds: u64,
@@ -50,7 +50,7 @@ pub enum Refused {
     /// The ticket begins later.
     #[error("the ticket of {client} is not valid yet: check the clocks")]
     NotYet {
-        /// Whose.
+        /// The principal in the ticket.
         client: String,
     },
     /// Clocks that differ.
@@ -59,7 +59,7 @@ pub enum Refused {
         crate::CLOCK_SKEW.as_secs()
     )]
     Skew {
-        /// Whose.
+        /// The principal in the ticket.
         client: String,
         /// By how much.
         seconds: u64,

@@ -53,7 +53,7 @@ pub enum BadKeytab {
          -e aes256-cts-hmac-sha1-96:normal"
     )]
     Enctypes {
-        /// Whose.
+        /// The principal that the keys are for.
         principal: String,
         /// What they are.
         enctypes: String,

@@ -92,7 +92,7 @@ pub struct ServerContext {
     pub queries: Queries,
     /// How the last attempt to transfer the leadership ended.
     pub transfers: watch::Sender<Option<Transfer>>,
-    /// How the last attempt to vouch for an empty directory ended.
+    /// How the last attempt to bootstrap an empty directory ended.
     pub formed: watch::Sender<Option<Formed>>,
     /// The zxid of a restored state that waits beside the data.
     restored: Mutex<Option<Zxid>>,

@@ -37,7 +37,7 @@ pub fn run_seed(config: &RunConfig) -> Report {
     // A broken assertion in the core is a finding like any other.
     let outcome = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match outcome {
-        Ok(verdict) => verdict.err(),
+        Ok(ended) => ended.err(),
         Err(panic) => Some(Violation {
             invariant: "no panic",
             detail: panic_text(panic.as_ref()),

@@ -36,7 +36,7 @@ impl World {
         let now = self.cx.q.now();
         self.cx.trace.note(
             now,
-            "story",
+            "scenario",
             u64::from(sid),
             &[u8::from(left_behind)],
             || format!("left behind: {left_behind}"),

@@ -407,7 +407,7 @@ fn nothing_comes_into_pods_but_their_settings_their_certificate_and_their_data()
     }
 }
 
-/// Stamps and fingerprints that earlier operators gave: an upgrade restarts nobody.
+/// Config hashes and fingerprints that earlier operators gave: an upgrade restarts nobody.
 #[test]
 fn templates_with_an_earlier_hash_are_as_they_were() {
     let mut with_settings = valid_with_tls(Some("from-elsewhere"));

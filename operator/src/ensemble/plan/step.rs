@@ -25,7 +25,7 @@ pub struct Place {
 pub enum Step {
     /// Tell these empty servers that their ensemble begins now.
     Form {
-        /// Whom.
+        /// The founding voters.
         servers: Vec<Place>,
         /// Whether they begin with data that was restored for them.
         restored: bool,

@@ -1,4 +1,4 @@
-//! Somebody vouches for an empty directory, so that a new ensemble can form although its servers give no
+//! Bootstraps a server with an empty directory, so that a new ensemble can begin although its servers give no
 //! vote to an empty directory by themselves.
 //!
 //! Apache knows the same word as a file `initialize` that is put beside the data before the start
@@ -38,7 +38,7 @@ impl Peer {
         }
     }
 
-    /// Why nobody can vouch for this server; what a leader brings is always better.
+    /// Why this server cannot be bootstrapped; what a leader brings is always better.
     fn cannot_form(&self) -> Option<String> {
         let local = &self.local;
         if local.worth.history_state == HistoryState::Damaged {

@@ -502,7 +502,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// Somebody vouches for the disk of a server.
+    /// Bootstraps a server with an empty disk.
     pub(crate) fn form(&mut self, sid: i64) {
         self.give(Sid(sid), Input::Form);
         self.settle();

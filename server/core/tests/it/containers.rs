@@ -91,7 +91,10 @@ fn what_has_served_goes_and_what_has_not_stays() {
     }
     assert!(c.headers(conn).iter().all(|(_, err)| *err == 0));
     pass(&mut c, conn, 4000);
-    assert!(has(&mut c, conn, "/used"), "the first sweep is not due yet");
+    assert!(
+        has(&mut c, conn, "/used"),
+        "the first check of containers is not due yet"
+    );
     pass(&mut c, conn, 12_000);
     let events = c.headers(conn);
     assert_eq!(events.iter().filter(|(xid, _)| *xid == -1).count(), 2);

@@ -38,7 +38,7 @@ struct Page {
     seconds_left: Option<u64>,
 }
 
-/// Tells.
+/// Returns the log level in effect.
 pub(super) async fn get(State(context): State<Arc<ServerContext>>) -> Response {
     page(&context)
 }

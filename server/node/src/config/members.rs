@@ -1,7 +1,6 @@
 //! The members, and the mode that follows from them.
 //!
-//! Source: `QuorumPeerConfig` of Apache ZooKeeper 3.9. Left out: several addresses per server, which
-//! are refused.
+//! Source: `QuorumPeerConfig` of Apache ZooKeeper 3.9.
 
 use std::path::Path;
 

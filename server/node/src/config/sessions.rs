@@ -76,7 +76,7 @@ pub(super) fn heartbeat_timeout_ms(r: &Reader) -> Result<u64, ConfigError> {
 /// Containers, TTL nodes, quotas.
 pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
     let default = NodeKinds::default();
-    let (interval, pace) = (
+    let (interval, per_minute) = (
         default.container_check_interval_ms,
         default.containers_per_minute_max,
     );
@@ -91,7 +91,7 @@ pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
         // With 0 and less, Apache's servers remove none.
         containers_per_minute_max: r.at_least(
             "znode.container.maxPerMinute",
-            pace,
+            per_minute,
             1,
             Instead::Default,
         )?,

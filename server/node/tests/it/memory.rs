@@ -30,9 +30,9 @@ fn clients_that_do_not_read_share_a_limit_and_who_reads_goes_on() {
         watch: false,
     };
     let connect = || Client::connect(&server.client, None).unwrap();
-    let mut deaf: Vec<Client> = (0..8).map(|_| connect()).collect();
+    let mut not_reading: Vec<Client> = (0..8).map(|_| connect()).collect();
     wait_for("the end of the slowest", || {
-        for client in &mut deaf {
+        for client in &mut not_reading {
             // Sending fails once the connection is closed.
             if client.send(&get).is_err() {
                 *client = connect();

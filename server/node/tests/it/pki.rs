@@ -29,7 +29,7 @@ impl Authority {
         Self::make(name, None)
     }
 
-    /// Another authority, which this one vouches for.
+    /// Another authority, which this one signs.
     pub(crate) fn authority(&self, name: &str) -> Self {
         Self::make(name, Some(self))
     }

@@ -21,8 +21,8 @@ pub(crate) fn committed(txn: &Txn, before: Zxid, oracle: &Oracle) -> CheckResult
     let served = node.is_some_and(|node| {
         node.owner == CONTAINER && node.created > 0 && node.children.is_empty()
     });
-    ensure(served, "sweeps", || {
-        format!("{} sweeps {path}, which is {node:?}", txn.header.zxid)
+    ensure(served, "containers", || {
+        format!("{} deletes {path}, which is {node:?}", txn.header.zxid)
     })
 }
 

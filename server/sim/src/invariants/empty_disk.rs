@@ -1,9 +1,9 @@
 //! An empty disk has no vote: a server that may have lost what it acknowledged neither votes nor leads nor
-//! vouches for the history of a leader, and acknowledges nothing, until it has a leader's history on
+//! confirms the history of a leader, and acknowledges nothing, until it has a leader's history on
 //! its disk.
 //!
-//! docs/ARCHITECTURE.md, "what must always hold". Each of these promises counts on a disk that
-//! remembers; with a minority of such servers the effects are rare, so the promise itself is checked.
+//! Each of these promises counts on a disk that remembers.
+//! With a minority of such servers the effects are rare, so the promise itself is checked.
 
 use std::collections::BTreeSet;
 

@@ -93,7 +93,7 @@ impl Transfer {
 /// A request that a learner forwards for its client, or makes for a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedRequest {
-    /// Whose.
+    /// The session that it is for.
     pub session: SessionId,
     /// The client's number; 0 when the server made it.
     pub xid: Xid,

@@ -242,12 +242,12 @@ impl Servers {
             .unwrap_or_default();
         let free = self.up.difference(&led).copied();
         let voting: Vec<u8> = free.filter(|id| self.votes(*id)).collect();
-        let standing: Vec<u8> = voting
+        let candidates: Vec<u8> = voting
             .iter()
             .copied()
             .filter(|id| self.stands(*id))
             .collect();
-        let Some(chosen) = dice.of(&standing) else {
+        let Some(chosen) = dice.of(&candidates) else {
             return;
         };
         let Some(disk) = self.disks.get(&chosen) else {

@@ -148,7 +148,7 @@ impl World {
             .map(|lead| (lead.id, lead.synced.clone()));
         let members = self.servers.members();
         self.scenario.push(format!(
-            "{}: {what}; slots {:?}, led by {lead:?}, members {:?}, away {:?}",
+            "{}: {what}; replicas {:?}, led by {lead:?}, members {:?}, away {:?}",
             self.now - 1_800_000_000,
             self.voter_replicas(),
             members.voters,

@@ -67,7 +67,7 @@ impl Transfer {
 }
 
 impl Leading {
-    /// Begins to hand over, to the voter `to` or to whichever has most.
+    /// Begins a leadership transfer, to the voter `to` or to whichever has most.
     ///
     /// # Errors
     /// Why it cannot be.

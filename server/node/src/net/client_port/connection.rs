@@ -71,7 +71,7 @@ pub enum ClientMessage {
     },
     /// A later frame.
     Frame {
-        /// Whose.
+        /// The connection that it came on.
         conn: ConnId,
         /// The decoded frame.
         frame: ClientFrame,
@@ -80,7 +80,7 @@ pub enum ClientMessage {
     },
     /// The socket is gone.
     Closed {
-        /// Whose.
+        /// The connection that it belonged to.
         conn: ConnId,
     },
 }

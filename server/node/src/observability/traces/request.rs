@@ -50,7 +50,7 @@ impl Traced {
 pub struct Answered {
     /// What is known from before.
     pub asked: Traced,
-    /// Whose.
+    /// The session that sent it.
     pub session: Option<i64>,
     /// From where.
     pub address: SocketAddr,
