@@ -97,6 +97,11 @@ pub(super) fn uids(pods: &[Value]) -> BTreeSet<String> {
     pods.iter().filter_map(uid).map(str::to_owned).collect()
 }
 
+/// Whether a condition of its status is `True`.
+pub(super) fn is_true(object: &Value, name: &str) -> bool {
+    condition(object, name).and_then(|c| c.get("status")?.as_str()) == Some("True")
+}
+
 /// A condition of its status.
 pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     let conditions = object.pointer("/status/conditions")?.as_array()?;

@@ -10,7 +10,7 @@ use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::{Bench, READY_LIMIT};
 use crate::kube::load::Load;
-use crate::kube::zke::{uid, uids};
+use crate::kube::zke::{is_true, uid, uids};
 use crate::peers::wait_for;
 
 const WRITERS: usize = 4;
@@ -79,9 +79,5 @@ pub(super) fn annotation_restarts_all(bench: &Bench<'_>) -> Result<String> {
 }
 
 pub(super) fn is_ready(pod: &Value) -> bool {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    conditions.into_iter().flatten().any(|condition| {
-        condition.get("type") == Some(&Value::from("Ready"))
-            && condition.get("status") == Some(&Value::from("True"))
-    })
+    is_true(pod, "Ready")
 }

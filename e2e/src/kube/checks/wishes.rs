@@ -12,7 +12,7 @@ use super::observers::{role, with_observers, zones};
 use super::refusals::set;
 use super::{Bench, as_before};
 use crate::kube::load::Load;
-use crate::kube::zke::{condition, pod_name};
+use crate::kube::zke::{condition, is_true, pod_name};
 use crate::peers::wait_for;
 
 /// Until one wish is true: each end of an operator costs the time of a Lease.
@@ -109,10 +109,7 @@ fn state(bench: &Bench<'_>, pods_wanted: usize) -> Result<State> {
         role(pod) == Some("voter") && id.is_some_and(|id| members.is_some_and(|m| m.contains(&id)))
     };
     // Not `Ready`: after an outage of the API server, Kubernetes takes that from all pods of a node whose lease is late.
-    let is_away = |pod: &&Value| {
-        let ready = condition(pod, "ContainersReady").and_then(|c| c.get("status"));
-        ready != Some(&json!("True"))
-    };
+    let is_away = |pod: &&Value| !is_true(pod, "ContainersReady");
     let away = pods.iter().filter(votes).filter(is_away).count();
     if away > 1 {
         return Ok(State::Wrong(format!(
@@ -121,7 +118,7 @@ fn state(bench: &Bench<'_>, pods_wanted: usize) -> Result<State> {
     }
     let ready = condition(&object, "Ready");
     let current = object.pointer("/metadata/generation");
-    let as_wished = ready.and_then(|c| c.get("status")) == Some(&json!("True"))
+    let as_wished = is_true(&object, "Ready")
         && ready.and_then(|c| c.get("observedGeneration")) == current
         && pods.len() == pods_wanted;
     let why = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
