@@ -21,6 +21,7 @@ mod old_ensemble;
 mod prometheus;
 mod s3;
 mod small_disk;
+mod watch;
 mod zke;
 
 pub use kubectl::Kubectl;

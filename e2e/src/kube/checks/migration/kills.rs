@@ -11,6 +11,7 @@ use crate::kube::OPERATOR_NAMESPACE;
 use crate::kube::checks::Bench;
 use crate::kube::checks::faults::delete_by_force;
 use crate::kube::checks::operators::operator_pods;
+use crate::kube::watch::Watch;
 
 /// Longest time without a write while two of three voters run.
 const PAUSE_LIMIT: Duration = Duration::from_secs(5);
@@ -18,7 +19,7 @@ const PAUSE_LIMIT: Duration = Duration::from_secs(5);
 /// How long a leader may go on after the deletion of its pod was asked for.
 const DEATH_LIMIT: Duration = Duration::from_secs(3);
 
-/// Between two looks whether a kill is due.
+/// Between two looks whether the work is done.
 const POLL: Duration = Duration::from_millis(200);
 
 /// One kill.
@@ -34,10 +35,13 @@ pub(super) fn during(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Re
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         let killer = scope.spawn(|| {
+            let zke = &bench.zke;
+            let watch = Watch::start(zke.kubectl, zke.namespace, "zkensemble", zke.name)?;
             let (mut seen, mut kills) = (Vec::new(), Vec::new());
             while !is_done.load(Ordering::Relaxed) {
-                thread::sleep(POLL);
-                let object = bench.zke.get()?;
+                let Some(object) = watch.next_within(POLL)? else {
+                    continue;
+                };
                 let at = |pointer: &str| object.pointer(pointer).cloned().unwrap_or_default();
                 let members = at("/status/migration/oldServers")
                     .as_array()
