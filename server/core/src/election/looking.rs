@@ -291,9 +291,7 @@ impl Looking {
             self.next_round_ms = (self.next_round_ms * 2).min(NEXT_ROUND_MAX_MS);
             self.next_round_at = now.plus(self.next_round_ms);
             if ensemble.has_joining_voters() {
-                let round = Round(self.round.0 + 1);
-                let own = self.own_in(round, ensemble);
-                self.enter_round(round, own, ensemble, now, out);
+                self.next_round(ensemble, now, out);
             }
         }
         if self.resend_at <= now {
@@ -316,6 +314,10 @@ impl Looking {
         let vote = Vote::from_wire(n.vote);
         self.said.insert(from, vote_status(vote, n.state, n.round));
         let is_looking = n.state == ServerState::Looking;
+        if is_looking {
+            // It has left the leader that it named before.
+            self.settled.remove(from);
+        }
         let electable = |sid: Sid| {
             let joining = !is_looking || joining_may_lead(n.round);
             ensemble.votes_now(sid) || (joining && ensemble.is_voter(sid))
@@ -333,9 +335,27 @@ impl Looking {
             ServerState::Looking => self.looking_vote(from, vote, n.round, ensemble, now, out),
             ServerState::Observing => None,
             ServerState::Following | ServerState::Leading => {
-                self.settled_vote(from, leader, vote, n, ensemble)
+                let outcome = self.settled_vote(from, leader, vote, n, ensemble);
+                if outcome.is_none() && self.candidate_has_withdrawn() {
+                    // Electing it would cost a second of attempts to connect.
+                    self.next_round(ensemble, now, out);
+                }
+                outcome
             }
         }
+    }
+
+    /// Whether the proposed server voted for itself in this round, and then followed another that says it leads.
+    fn candidate_has_withdrawn(&self) -> bool {
+        self.proposal.leader.is_some_and(|sid| {
+            self.this_round.has(sid, self.cast(self.proposal)) && self.settled.follows_a_leader(sid)
+        })
+    }
+
+    fn next_round(&mut self, ensemble: &Ensemble, now: Mono, out: &mut Outputs) {
+        let round = Round(self.round.0 + 1);
+        let own = self.own_in(round, ensemble);
+        self.enter_round(round, own, ensemble, now, out);
     }
 
     /// Joins a later round of the same election.

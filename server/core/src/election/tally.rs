@@ -40,6 +40,10 @@ impl Tally {
         self.casts.insert(sid, cast);
     }
 
+    pub(super) fn remove(&mut self, sid: Sid) {
+        self.casts.remove(&sid);
+    }
+
     /// Whether this is what a server said last.
     pub(super) fn has(&self, sid: Sid, cast: Cast) -> bool {
         let last = self.casts.get(&sid);
@@ -67,6 +71,12 @@ impl Tally {
     pub(super) fn is_unanimous(&self, ensemble: &Ensemble, with: Cast, but: Option<Sid>) -> bool {
         let agreed: BTreeSet<Sid> = self.agreeing(with).chain(but).collect();
         ensemble.voters().all(|sid| agreed.contains(&sid))
+    }
+
+    /// Whether a server said that it follows another, which said that it leads.
+    pub(super) fn follows_a_leader(&self, sid: Sid) -> bool {
+        let leader = self.casts.get(&sid).and_then(|cast| cast.vote.leader);
+        leader.is_some_and(|leader| leader != sid && self.says_it_leads(leader))
     }
 
     /// Whether the server said of itself that it leads.

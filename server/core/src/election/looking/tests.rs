@@ -286,3 +286,35 @@ fn an_uncommitted_config_of_an_earlier_epoch_keeps_no_voter_from_following() {
         assert_eq!(Bench::leader(outcome), elected, "{own:?} and {other:?}");
     }
 }
+
+#[test]
+fn a_follower_that_looks_again_does_not_count_for_its_old_leader() {
+    let mut b = Bench::new(5, vote(1, 5, 1));
+    let old = vote(5, 0, 1);
+    assert_eq!(b.hear(2, ServerState::Following, old, 7), None);
+    assert_eq!(b.hear(3, ServerState::Following, old, 7), None);
+    assert_eq!(b.hear(3, ServerState::Looking, vote(3, 5, 1), 8), None);
+    assert_eq!(b.hear(5, ServerState::Leading, old, 7), None);
+    let outcome = b.hear(4, ServerState::Following, old, 7);
+    assert_eq!(Bench::leader(outcome), Some(5));
+}
+
+#[test]
+fn a_candidate_that_follows_a_leader_is_not_elected() {
+    let mut b = Bench::new(5, vote(1, 5, 1));
+    let (candidate, old) = (vote(4, 5, 1), vote(5, 0, 1));
+    for from in [2, 3, 4] {
+        assert_eq!(b.hear(from, ServerState::Looking, candidate, 1), None);
+    }
+    assert_eq!(b.hear(4, ServerState::Following, old, 7), None);
+    assert_eq!(
+        b.looking.proposal(),
+        candidate,
+        "that may be an old message"
+    );
+
+    assert_eq!(b.hear(5, ServerState::Leading, old, 7), None);
+    assert_eq!(b.looking.proposal(), vote(1, 5, 1));
+    let later = Mono::from_ms(10 + FINALIZE_MS);
+    assert_eq!(b.looking.tick(&b.ensemble, later, &mut b.out), None);
+}
