@@ -112,6 +112,10 @@ bugs! {
     answer_from_uncommitted;
     /// Answers held reads before the writes in front of them.
     held_reads_too_early;
+    /// Answers a shared read before the earlier requests of its connection.
+    shared_read_skips_the_queue;
+    /// Answers a shared read of a session whose sign of life is not noted yet.
+    shared_read_is_no_sign_of_life;
     /// Forgets the watches of the connections that are held.
     drop_watches;
     /// Takes it for certain that no client moved while this server had no leader.

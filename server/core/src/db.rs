@@ -139,6 +139,11 @@ impl Database {
         self.acls.list(node.head.acl_id)
     }
 
+    /// The same without counting a reference, which threads that read at once would all write to.
+    pub(crate) fn acl_in_place(&self, node: &Node<'_>) -> Option<&[Acl]> {
+        self.acls.in_place(node.head.acl_id)
+    }
+
     /// The session table: id and time-out in ms.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, i32)> {
         self.owners.sessions_from(SessionId(i64::MIN))

@@ -30,11 +30,12 @@ impl Config {
         }
     }
 
-    fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
+    fn is_quorum(&self, has: impl Fn(Sid) -> bool) -> bool {
+        let voters = self.voters.iter().copied().filter(|sid| has(*sid));
         if self.membership.groups.is_empty() {
-            return sids.intersection(&self.voters).count() > self.voters.len() / 2;
+            return voters.count() > self.voters.len() / 2;
         }
-        self.membership.is_quorum(sids.iter().copied())
+        self.membership.is_quorum(voters)
     }
 }
 
@@ -175,10 +176,15 @@ impl Ensemble {
     /// for nothing.
     pub(crate) fn is_quorum(&self, sids: impl IntoIterator<Item = Sid>) -> bool {
         let sids: BTreeSet<Sid> = sids.into_iter().collect();
+        self.is_quorum_of(|sid| sids.contains(&sid))
+    }
+
+    /// The same for the voters for which `has` is true.
+    pub(crate) fn is_quorum_of(&self, has: impl Fn(Sid) -> bool) -> bool {
         if self.bugs.ignores_proposed_config() {
-            return self.committed.is_quorum(&sids);
+            return self.committed.is_quorum(has);
         }
-        self.configs().all(|c| c.is_quorum(&sids))
+        self.configs().all(|c| c.is_quorum(&has))
     }
 
     /// Whether a config is proposed, and that was in an earlier epoch than `epoch`.

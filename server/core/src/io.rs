@@ -387,7 +387,7 @@ pub enum Output {
         why: &'static str,
     },
     /// Nobody needs this any more. It may be large, and take seconds to be given back to the system: that is not
-    /// for the thread of the core.
+    /// for a turn of the core.
     Discard(Discarded),
     /// Something to log and count; changes nothing.
     Event(PeerEvent),

@@ -51,6 +51,6 @@ pub use io::{
     ClientFrame, Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, NONCE_LEN, Output,
     Outputs, SESSION_ENDED,
 };
-pub use peer::Peer;
+pub use peer::{Peer, SharedRead};
 pub use status::{ElectionCause, HoldEnd, PeerEvent, Status};
 pub use time::{Mono, Now};

@@ -21,6 +21,7 @@ mod read_only;
 mod report;
 mod role;
 pub(crate) mod role_change;
+mod shared_read;
 mod snapshots;
 mod tail;
 mod worth;
@@ -33,7 +34,7 @@ use zk_wire::election::ServerState;
 use crate::config::PeerConfig;
 use crate::db::{Entry, Recovery};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
-use crate::request::order::NewClient;
+use crate::request::clients::NewClient;
 use crate::status::{ElectionCause, PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::leader::{Leading, RoleOver};
@@ -42,12 +43,13 @@ use ballot::Next;
 use local::Local;
 use role::Role;
 use role_change::RoleChange;
+pub use shared_read::SharedRead;
 
 /// A member of an ensemble, or a server alone.
 ///
 /// - [`Peer::start`] once, then [`Peer::handle`] for each input, in the order in which they happen;
 /// - [`Peer::deadline`] after each: when it has come, [`Input::Tick`] is due;
-/// - [`Peer::status`] at any time.
+/// - [`Peer::status`] and [`Peer::read_shared`] at any time.
 #[derive(Debug)]
 pub struct Peer {
     local: Local,
@@ -250,7 +252,15 @@ impl Peer {
     }
 
     fn disk_done(&mut self, through: DiskSeq, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
-        for after in self.local.disk.done(through, self.local.role_no) {
+        let mut due = self.local.disk.done(through, self.local.role_no);
+        let is_cumulative = match &self.role {
+            Role::Learner(learner) => learner.leader_takes_cumulative_acks(),
+            Role::Leading(_) | Role::Draining | Role::Looking(_) => true,
+        };
+        if is_cumulative {
+            due.dedup_by(|later, earlier| earlier.absorb(*later));
+        }
+        for after in due {
             match &mut self.role {
                 Role::Leading(leading) => leading.durable(after, &mut self.local, now, out)?,
                 Role::Learner(learner) => learner.durable(after, out),

@@ -4,6 +4,18 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zk_core::{Mono, Now};
 
+/// Whole milliseconds, without the 128-bit arithmetic of [`Duration::as_millis`].
+#[must_use]
+pub fn ms(time: Duration) -> u64 {
+    let whole = time.as_secs().saturating_mul(1000);
+    whole.saturating_add(u64::from(time.subsec_millis()))
+}
+
+fn wall_ms() -> i64 {
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH);
+    i64::try_from(ms(wall.unwrap_or_default())).unwrap_or(i64::MAX)
+}
+
 /// Measures from the start of the process.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
@@ -22,19 +34,22 @@ impl Clock {
     /// What the core gets with an input.
     #[must_use]
     pub fn now(self) -> Now {
-        let wall = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
+        Self::now_at(self.elapsed())
+    }
+
+    /// The same for who has just asked for [`Clock::elapsed`].
+    #[must_use]
+    pub fn now_at(elapsed: Duration) -> Now {
         Now {
-            mono: Mono::from_ms(self.elapsed_ms()),
-            wall_ms: i64::try_from(wall.as_millis()).unwrap_or(i64::MAX),
+            mono: Mono::from_ms(ms(elapsed)),
+            wall_ms: wall_ms(),
         }
     }
 
     /// Milliseconds since the start.
     #[must_use]
     pub fn elapsed_ms(self) -> u64 {
-        u64::try_from(self.elapsed().as_millis()).unwrap_or(u64::MAX)
+        ms(self.elapsed())
     }
 
     /// Time since the start, as fine as the system has it.
@@ -52,7 +67,7 @@ impl Clock {
     /// The wall's time now, epoch ms.
     #[must_use]
     pub fn wall_ms(self) -> i64 {
-        self.now().wall_ms
+        wall_ms()
     }
 
     /// The wall's time at `at` as far as it can be foreseen, epoch ms.

@@ -66,6 +66,8 @@ struct Todo {
     ops: VecDeque<Job>,
     bytes: usize,
     closed: bool,
+    /// Whether the storage thread sleeps; waking it is a system call even if it does not.
+    is_waited_for: bool,
 }
 
 impl DiskQueue {
@@ -86,9 +88,18 @@ impl DiskQueue {
 
     /// Wakes the storage thread if there is work.
     pub fn flush(&self) {
-        if !self.lock().ops.is_empty() {
+        let mut todo = self.lock();
+        let must_wake = !todo.ops.is_empty() && std::mem::take(&mut todo.is_waited_for);
+        drop(todo);
+        if must_wake {
             self.more.notify_one();
         }
+    }
+
+    /// Whether the storage thread is at work.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        !self.lock().is_waited_for
     }
 
     /// Whether more work may be made for the disk.
@@ -104,19 +115,21 @@ impl DiskQueue {
         self.more.notify_one();
     }
 
-    /// Waits for the next report.
-    pub async fn report(&self) -> DiskReport {
-        loop {
-            let next = self
-                .reports
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .pop_front();
-            match next {
-                Some(report) => return report,
-                None => self.reported.notified().await,
-            }
-        }
+    /// Waits until there may be reports.
+    pub async fn reported(&self) {
+        self.reported.notified().await;
+    }
+
+    /// The oldest report. Only who has the lock of the core may take it, so that they are handled in order.
+    pub fn next_report(&self) -> Option<DiskReport> {
+        self.reports
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .pop_front()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.lock().ops.is_empty()
     }
 
     /// Waits for work and takes all of it; `None` when there will be no more.
@@ -130,8 +143,19 @@ impl DiskQueue {
             if todo.closed {
                 return None;
             }
+            todo.is_waited_for = true;
             todo = self.more.wait(todo).unwrap_or_else(PoisonError::into_inner);
         }
+    }
+
+    /// Leaves a report, and wakes the driver.
+    fn report(&self, report: DiskReport) {
+        self.leave(report);
+        self.wake_driver();
+    }
+
+    fn wake_driver(&self) {
+        self.reported.notify_one();
     }
 
     /// Leaves a report; one that says more replaces one of the same kind that nobody took yet.
@@ -143,8 +167,6 @@ impl DiskQueue {
         } else {
             reports.push_back(report);
         }
-        drop(reports);
-        self.reported.notify_one();
     }
 }
 
@@ -180,8 +202,8 @@ mod tests {
         )
     }
 
-    #[tokio::test]
-    async fn work_comes_out_whole_and_reports_merge() {
+    #[test]
+    fn work_comes_out_whole_and_reports_merge() {
         let queue = DiskQueue::default();
         for n in 1..=3 {
             let (seq, op) = append(n);
@@ -192,7 +214,11 @@ mod tests {
         assert!(queue.take().is_none());
         queue.leave(DiskReport::Done(DiskSeq(1)));
         queue.leave(DiskReport::Done(DiskSeq(3)));
-        assert!(matches!(queue.report().await, DiskReport::Done(DiskSeq(3))));
+        assert!(matches!(
+            queue.next_report(),
+            Some(DiskReport::Done(DiskSeq(3)))
+        ));
+        assert!(queue.next_report().is_none());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
-use zk_core::{ClientFrame, ConnId, Input, LinkId, NONCE_LEN};
+use zk_core::{ClientFrame, ConnId, Input, LinkId, NONCE_LEN, Output};
 use zk_wire::client::ConnectRequest;
 use zk_wire::quorum::{From as Side, Packet};
 use zk_wire::{SessionId, Sid};
@@ -248,7 +248,16 @@ impl Server {
                 }
                 let frame = ClientFrame::decode(bytes, FIELD_LEN_MAX)
                     .map_err(|e| broken("a client frame", &e))?;
-                Input::ClientFrame { conn: *conn, frame }
+                let conn = *conn;
+                return self.run(cx, |peer, now, out| {
+                    match peer.read_shared(now.mono, conn, &frame) {
+                        Some(read) => out.push(Output::ToClient {
+                            conn,
+                            frame: read.reply,
+                        }),
+                        None => peer.handle(now, Input::ClientFrame { conn, frame }, out),
+                    }
+                });
             }
             Some(Attached::Learner { buf, .. }) => {
                 buf.extend_from_slice(&bytes);

@@ -18,6 +18,18 @@ pub fn take_frame(
     min: usize,
     max: usize,
 ) -> Result<Option<Bytes>, DecodeError> {
+    let Some(len) = whole_frame_len(buf, min, max)? else {
+        return Ok(None);
+    };
+    buf.advance(4);
+    Ok(Some(buf.split_to(len).freeze()))
+}
+
+/// The length of the frame at the front of `buf`, without its four bytes; `None` when more bytes are needed.
+///
+/// # Errors
+/// As [`take_frame`].
+pub fn whole_frame_len(buf: &[u8], min: usize, max: usize) -> Result<Option<usize>, DecodeError> {
     let Some(head) = buf.first_chunk::<4>() else {
         return Ok(None);
     };
@@ -26,11 +38,7 @@ pub fn take_frame(
         .ok()
         .filter(|n| (min..=max).contains(n))
         .ok_or(DecodeError::UnreasonableLength(i64::from(announced)))?;
-    if buf.len() < 4 + len {
-        return Ok(None);
-    }
-    buf.advance(4);
-    Ok(Some(buf.split_to(len).freeze()))
+    Ok((buf.len() >= 4 + len).then_some(len))
 }
 
 #[cfg(test)]

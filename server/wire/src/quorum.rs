@@ -151,8 +151,16 @@ impl Packet {
     /// Writes the packet.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        let mut bytes = Vec::new();
+        self.encode_into(&mut bytes);
+        bytes.into()
+    }
+
+    /// Appends the same to `to`.
+    pub fn encode_into(&self, to: &mut Vec<u8>) {
         let (kind, zxid, data, auth) = self.parts();
-        let mut w = Writer::with_capacity(20 + data.as_ref().map_or(0, Bytes::len));
+        to.reserve(20 + data.as_ref().map_or(0, Bytes::len));
+        let mut w = Writer::behind(std::mem::take(to));
         w.i32(kind);
         w.i64(zxid);
         w.buffer(data.as_deref());
@@ -165,7 +173,7 @@ impl Packet {
                 }
             }
         }
-        w.into_bytes()
+        *to = w.into_vec();
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per packet")]

@@ -165,6 +165,15 @@ pub enum TxnBody {
 }
 
 impl TxnBody {
+    /// Bytes of path and data, where a body has one of each: its buffer is then made once.
+    fn content_len(&self) -> usize {
+        let (Self::Create(CreateTxn { path, data, .. }) | Self::SetData { path, data, .. }) = self
+        else {
+            return 0;
+        };
+        path.len() + data.as_ref().map_or(0, Bytes::len)
+    }
+
     /// The type number of the header.
     #[must_use]
     pub fn kind(&self) -> i32 {
@@ -374,7 +383,7 @@ impl Txn {
     /// Writes header, record and digest.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut w = Writer::with_capacity(128);
+        let mut w = Writer::with_capacity(128 + self.body.content_len());
         w.i64(self.header.session.0);
         w.i32(self.header.xid.0);
         w.i64(self.header.zxid.to_wire());

@@ -26,14 +26,14 @@ pub(super) struct AclTable {
 
 impl AclTable {
     /// The number of a list for one more node that uses it; a new list gets one.
-    pub(super) fn take(&mut self, list: &AclList) -> i64 {
+    pub(super) fn take(&mut self, list: Option<&[Acl]>) -> i64 {
         let Some(list) = list else {
             return ACL_OPEN_UNSAFE;
         };
         let id = match self.by_list.get(list) {
             Some(id) => *id,
             None => {
-                self.load(self.last_id + 1, Arc::clone(list));
+                self.load(self.last_id + 1, list.into());
                 self.last_id
             }
         };
@@ -111,6 +111,11 @@ impl AclTable {
         self.by_id.get(&id).cloned()
     }
 
+    /// The same, borrowed.
+    pub(super) fn in_place(&self, id: i64) -> Option<&[Acl]> {
+        self.by_id.get(&id).map(Arc::as_ref)
+    }
+
     /// Number of rows.
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
@@ -131,18 +136,21 @@ mod tests {
     fn a_list_goes_with_its_last_node() {
         let list = |perms| Some(Arc::from([Acl::world(perms)]));
         let mut table = AclTable::default();
-        let first = table.take(&list(1));
-        assert_eq!(table.take(&list(1)), first);
-        let second = table.take(&list(2));
+        let first = table.take(list(1).as_deref());
+        assert_eq!(table.take(list(1).as_deref()), first);
+        let second = table.take(list(2).as_deref());
         let frozen = table.clone();
         table.release(first);
         assert_eq!(table.list(first), list(1));
         table.release(first);
         assert_eq!((table.list(first), table.list(second)), (None, list(2)));
         assert_eq!(frozen.list(first), list(1));
-        assert!(table.take(&list(1)) > second, "a number is not given twice");
+        assert!(
+            table.take(list(1).as_deref()) > second,
+            "a number is not given twice"
+        );
         table.release(ACL_OPEN_UNSAFE);
-        assert_eq!(table.take(&None), ACL_OPEN_UNSAFE);
+        assert_eq!(table.take(None), ACL_OPEN_UNSAFE);
     }
 
     #[test]

@@ -4,8 +4,6 @@
 //! changes what is left to change and says so in its outcome; what it does then is what Apache
 //! 3.9 does, because the digest of every member depends on it (`DataTree.processTxn`).
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody};
@@ -231,7 +229,7 @@ impl Database {
         let Some(parent) = self.tree.node(parent_path).map(|node| node.head) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let acl_id = self.acls.take(&c.acl.as_deref().map(Arc::from));
+        let acl_id = self.acls.take(c.acl.as_deref());
         let mut cversion = c.parent_cversion;
         if cversion == -1 {
             cversion = parent.stat.cversion.wrapping_add(1);
@@ -355,7 +353,7 @@ impl Database {
         let Some(before) = self.tree.node(path).map(|node| node.head.acl_id) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let acl_id = self.acls.take(&acl.map(Arc::from));
+        let acl_id = self.acls.take(acl);
         self.acls.release(before);
         self.edit(path, |head| {
             head.acl_id = acl_id;

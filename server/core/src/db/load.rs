@@ -82,7 +82,7 @@ impl Database {
 
     /// Adds an empty node: for the built-in ones, parents first.
     pub(super) fn insert(&mut self, path: &str, acl: &AclList, stat: StatPersisted) {
-        let acl_id = self.acls.take(acl);
+        let acl_id = self.acls.take(acl.as_deref());
         if let Some((parent, _)) = parent_of(path) {
             self.tree.edit(parent, |head, _| head.children += 1);
         }

@@ -175,7 +175,8 @@ impl Encoded {
     /// A znode. Its data is copied: what came over a connection is a part of much larger a piece of memory,
     /// which would be kept with it.
     pub(super) fn new(head: &Head, data: Option<&[u8]>) -> Self {
-        let mut value = Vec::with_capacity(64);
+        let inline_len = data.map(<[u8]>::len).filter(|len| *len <= INLINE_MAX);
+        let mut value = Vec::with_capacity(64 + inline_len.unwrap_or(0));
         let attached = Self::write(head, data, &mut value);
         Self { value, attached }
     }

@@ -20,8 +20,12 @@ pub(crate) fn is_valid(path: &str) -> bool {
     let Some(mut parts) = components(path) else {
         return false;
     };
+    // Most paths are printable ASCII, which a loop without branches checks many bytes at a time.
     parts.all(|part| !part.is_empty() && part != "." && part != "..")
-        && path.chars().all(is_allowed)
+        && (path
+            .bytes()
+            .fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+            || path.chars().all(is_allowed))
 }
 
 /// Control characters, surrogates (so everything above U+FFFF), the private-use area and the

@@ -49,7 +49,7 @@ impl Database {
         let mut only = Self::new();
         let above = ancestors(path).filter_map(|path| Some((path.to_owned(), self.node(path)?)));
         for (path, node) in above.chain(self.tree.subtree(path)) {
-            let acl_id = only.acls.take(&self.acl_of(&node));
+            let acl_id = only.acls.take(self.acl_in_place(&node));
             if only
                 .add(&path, node.data(), acl_id, node.head.stat)
                 .is_none()

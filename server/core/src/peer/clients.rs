@@ -11,7 +11,7 @@ use zk_wire::{SessionId, Xid};
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
-use crate::request::order::{NewClient, Returning, Submission};
+use crate::request::clients::{NewClient, Returning, Submission};
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;

@@ -21,6 +21,22 @@ pub(crate) enum After {
     AckEpoch(LinkId),
 }
 
+impl After {
+    /// Becomes `later` if both acknowledge proposals: the later one says what both say.
+    pub(crate) fn absorb(&mut self, later: Self) -> bool {
+        let both = self.acks_a_proposal() && later.acks_a_proposal();
+        if both {
+            *self = later;
+        }
+        both
+    }
+
+    /// The acknowledgement of NEWLEADER has the counter 0.
+    fn acks_a_proposal(self) -> bool {
+        matches!(self, Self::SelfAck(zxid) | Self::Ack(_, zxid) if zxid.counter() != 0)
+    }
+}
+
 /// The operations given out, in order.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {

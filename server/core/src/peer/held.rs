@@ -1,18 +1,18 @@
 //! Clients between two leaders: their connections are suspended when a role ends, and go on when
-//! the next leader is established (`request/order/hold.rs` says what is kept of each).
+//! the next leader is established (`request/clients/hold.rs` says what is kept of each).
 
 use zk_wire::{Epoch, Sid};
 
 use super::{Peer, Role};
 use crate::bugs::Bugs;
 use crate::io::{ClientFrame, ConnId, Outputs};
-use crate::request::order::{Released, Resume, Sure};
+use crate::request::clients::{Released, Resume, Sure};
 use crate::time::{Mono, Now};
 use crate::zab::leader::RoleOver;
 
 /// Ticks from the end of a leader to the next election, within which nobody can have used another
 /// server of the old epoch unnoticed. After a longer one each client has to have been heard all the time
-/// (`request/order/presence.rs`).
+/// (`request/clients/presence.rs`).
 const GAP_TICKS: u64 = 2;
 
 /// How this server came to be without a leader.

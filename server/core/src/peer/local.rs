@@ -24,7 +24,7 @@ use crate::election::Vote;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, Output, Outputs};
-use crate::request::order::Clients;
+use crate::request::clients::Clients;
 use crate::session::{LocalSessions, SessionIds};
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};

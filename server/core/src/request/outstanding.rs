@@ -4,6 +4,7 @@
 //! applied. This layer holds the nodes that differ, and the digest of that future tree, which goes
 //! into each transaction.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -51,8 +52,8 @@ struct Change {
 /// The layer.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
-    changes: BTreeMap<String, Change>,
-    touched: VecDeque<(Zxid, String)>,
+    changes: BTreeMap<Arc<str>, Change>,
+    touched: VecDeque<(Zxid, Arc<str>)>,
     digest: u64,
     journal: Option<Journal>,
     /// Namespaces of writes that a quota refused, until they are reported.
@@ -64,7 +65,7 @@ pub(crate) struct Outstanding {
 /// How to undo what was noted since a multi began.
 #[derive(Debug)]
 struct Journal {
-    before: Vec<(String, Option<Change>)>,
+    before: Vec<(Arc<str>, Option<Change>)>,
     touched: usize,
     digest: u64,
 }
@@ -147,27 +148,21 @@ impl Outstanding {
     }
 
     fn put(&mut self, key: &str, zxid: Zxid, node: Option<FutureNode>) {
-        let before = self.changes.insert(key.to_owned(), Change { node, zxid });
+        let key: Arc<str> = key.into();
+        let before = self.changes.insert(Arc::clone(&key), Change { node, zxid });
         if let Some(journal) = &mut self.journal {
-            journal.before.push((key.to_owned(), before));
+            journal.before.push((Arc::clone(&key), before));
         }
-        self.touched.push_back((zxid, key.to_owned()));
+        self.touched.push_back((zxid, key));
     }
 
     /// Forgets what is applied by now.
     pub(crate) fn applied(&mut self, through: Zxid) {
-        while let Some((zxid, _)) = self.touched.front()
-            && *zxid <= through
-        {
-            let Some((zxid, path)) = self.touched.pop_front() else {
-                return;
-            };
-            if self
-                .changes
-                .get(&path)
-                .is_some_and(|change| change.zxid == zxid)
+        while let Some((zxid, path)) = self.touched.pop_front_if(|(zxid, _)| *zxid <= through) {
+            if let Entry::Occupied(change) = self.changes.entry(path)
+                && change.get().zxid == zxid
             {
-                self.changes.remove(&path);
+                change.remove();
             }
         }
     }
@@ -205,12 +200,12 @@ impl Outstanding {
     pub(crate) fn ephemerals_of(&self, db: &Database, session: SessionId) -> Vec<String> {
         let mut paths: Vec<String> = db
             .ephemerals_of(session)
-            .filter(|path| !self.changes.contains_key(path))
+            .filter(|path| !self.changes.contains_key(path.as_str()))
             .collect();
         for (path, change) in &self.changes {
             let owner = change.node.as_ref().map(|node| node.stat.ephemeral_owner);
             if owner == Some(session.0) {
-                paths.push(path.clone());
+                paths.push(path.to_string());
             }
         }
         paths.sort_unstable();

@@ -96,7 +96,7 @@ fn readable<'a>(
     wanted: i32,
 ) -> Result<Node<'a>, ErrorCode> {
     let node = db.node(path).ok_or(ErrorCode::NoNode)?;
-    if asker.may(db.acl_of(&node).as_deref(), wanted) {
+    if asker.may(db.acl_in_place(&node), wanted) {
         Ok(node)
     } else {
         Err(ErrorCode::NoAuth)

@@ -25,14 +25,23 @@ impl ExpiryQueue {
 
     /// Sets the deadline anew: `timeout_ms` from now, rounded up to the end of a tick.
     pub(crate) fn touch(&mut self, session: SessionId, now: Mono, timeout_ms: u64) {
-        let tick = self.tick_ms;
-        let at = Mono::from_ms(((now.as_ms() + timeout_ms) / tick + 1) * tick);
+        let at = self.deadline_from(now, timeout_ms);
         if self.deadline.get(&session) == Some(&at) {
             return;
         }
         self.remove(session);
         self.deadline.insert(session, at);
         self.buckets.entry(at).or_default().insert(session);
+    }
+
+    /// Whether [`ExpiryQueue::touch`] would change nothing.
+    pub(crate) fn is_touched(&self, session: SessionId, now: Mono, timeout_ms: u64) -> bool {
+        self.deadline.get(&session) == Some(&self.deadline_from(now, timeout_ms))
+    }
+
+    fn deadline_from(&self, now: Mono, timeout_ms: u64) -> Mono {
+        let tick = self.tick_ms;
+        Mono::from_ms(((now.as_ms() + timeout_ms) / tick + 1) * tick)
     }
 
     pub(crate) fn remove(&mut self, session: SessionId) {

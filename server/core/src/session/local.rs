@@ -62,6 +62,11 @@ impl LocalSessions {
         known
     }
 
+    /// Whether the session is one of these, and [`LocalSessions::touch`] would change nothing.
+    pub(crate) fn is_touched(&self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
+        self.expiry.is_touched(id, now, ms(timeout_ms))
+    }
+
     /// The session is about to become global, or has ended; gives the time-out that it began with,
     /// ms.
     pub(crate) fn remove(&mut self, id: SessionId) -> Option<i32> {

@@ -94,6 +94,11 @@ impl SessionTracker {
         }
     }
 
+    /// Whether the session lives, and [`SessionTracker::touch`] would not move its deadline.
+    pub(crate) fn is_touched(&self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
+        self.expiry.is_touched(id, now, ms(timeout_ms))
+    }
+
     /// Whether there is such a session, closing or not.
     pub(crate) fn knows(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)

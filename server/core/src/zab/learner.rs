@@ -198,6 +198,12 @@ impl Learner {
         self.leader_supports_transfer = true;
     }
 
+    /// Whether an acknowledgement counts for all proposals before it. Apache's leaders need one for each, and send no
+    /// heartbeats.
+    pub(crate) fn leader_takes_cumulative_acks(&self) -> bool {
+        self.pulse.last().is_some()
+    }
+
     /// Time passed.
     pub(crate) fn tick(
         &mut self,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use zk_core::{DiskOp, HistoryState, Input, LinkId};
 use zk_wire::election::{ServerState, WireVote};
 use zk_wire::membership::Membership;
-use zk_wire::quorum::Packet;
+use zk_wire::quorum::{Heartbeat, Packet};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
@@ -299,4 +299,35 @@ fn silent_client_goes_on(observer_masters: bool) -> bool {
 fn the_end_of_a_follower_does_not_tell_its_observers_that_the_leader_is_gone() {
     assert!(silent_client_goes_on(false), "its leader was gone");
     assert!(!silent_client_goes_on(true));
+}
+
+#[test]
+fn one_acknowledgement_per_flush_goes_only_to_a_leader_with_heartbeats() {
+    for (has_heartbeats, counters) in [(false, vec![1, 2, 3]), (true, vec![3])] {
+        let (mut s, link) = learns(Setup::new(1, THREE), 1);
+        says(
+            &mut s,
+            link,
+            [Packet::Diff(Zxid::ZERO), new_leader(1), Packet::UpToDate],
+        );
+        let beat = Heartbeat {
+            stamp: 1,
+            interval_ms: 200,
+            timeout_ms: 2000,
+        };
+        says(
+            &mut s,
+            link,
+            has_heartbeats.then_some(Packet::Heartbeat(beat)),
+        );
+        s.said_to(link);
+
+        s.give_at_once([1, 2, 3].map(|counter| {
+            let (zxid, txn) = (z(1, counter), no_change(z(1, counter)).raw);
+            let packet = Packet::Proposal { zxid, txn };
+            Input::LeaderPacket { link, packet }
+        }));
+        let acks: Vec<_> = counters.iter().map(|n| Packet::Ack(z(1, *n))).collect();
+        assert_eq!(s.said_to(link), acks);
+    }
 }

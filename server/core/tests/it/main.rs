@@ -32,6 +32,7 @@ mod role_changes;
 mod scenarios;
 mod scripted;
 mod sessions;
+mod shared_reads;
 mod stray_packets;
 mod traffic;
 mod under_way;

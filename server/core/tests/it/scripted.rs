@@ -162,8 +162,15 @@ pub(crate) struct Scripted {
 impl Scripted {
     /// The server hears this, and what answers itself.
     pub(crate) fn give(&mut self, input: Input) {
+        self.give_at_once([input]);
+    }
+
+    /// The same for inputs that share a flush of the disk.
+    pub(crate) fn give_at_once(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let mut out = Outputs::new();
-        self.peer.handle(at(self.now_ms), input, &mut out);
+        for input in inputs {
+            self.peer.handle(at(self.now_ms), input, &mut out);
+        }
         self.carry_out(out);
     }
 

@@ -49,7 +49,8 @@ struct Server {
     client: SocketAddr,
     stop: watch::Sender<bool>,
     queue: Arc<DiskQueue>,
-    threads: [JoinHandle<()>; 2],
+    driver: tokio::task::JoinHandle<()>,
+    storage: JoinHandle<()>,
     /// The core takes a channel that is closed for an endless stream.
     _to_core: mpsc::Sender<PeerMessage>,
     _dir: tempfile::TempDir,
@@ -84,25 +85,27 @@ impl Server {
         let (peers_to_core, peers) = mpsc::channel(QUEUE_LEN);
         let (stop, stopped) = watch::channel(false);
         let queue = Arc::new(DiskQueue::default());
-        let storage = disk::spawn(opened.storage, queue.clone(), context.clone()).unwrap();
-        let core = driver::spawn(Driver {
-            peer,
-            router: crate::driver::router::Router::new(context.clone(), queue.clone(), None),
-            context: context.clone(),
+        let port = Arc::new(ClientPort::new(context.clone(), to_core));
+        let core = port.core.clone();
+        let storage = disk::spawn(opened.storage, queue.clone(), context.clone(), core.clone());
+        let router = driver::router::Router::new(context.clone(), queue.clone(), None);
+        let driver = Driver {
+            core,
+            context,
             disk: queue.clone(),
             clients,
             peers,
             queries: asked,
             stop: stopped,
-        });
-        let port = Arc::new(ClientPort::new(context, to_core));
+        };
         tokio::spawn(client_port::run(port.clone(), listener, Speaks::Plain));
         let server = Self {
             app: way::router(port),
             client,
             stop,
             queue,
-            threads: [core.unwrap(), storage],
+            driver: driver.spawn(peer, router),
+            storage: storage.unwrap(),
             _to_core: peers_to_core,
             _dir: dir,
         };
@@ -161,12 +164,9 @@ impl Server {
 
     async fn stop(self) {
         self.stop.send_replace(true);
-        let [core, storage] = self.threads;
-        let joined = tokio::task::spawn_blocking(move || {
-            core.join().unwrap();
-            self.queue.close();
-            storage.join().unwrap();
-        });
+        self.driver.await.unwrap();
+        self.queue.close();
+        let joined = tokio::task::spawn_blocking(move || self.storage.join().unwrap());
         joined.await.unwrap();
     }
 }

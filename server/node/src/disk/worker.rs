@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 use zk_core::db::Entry;
@@ -17,7 +18,11 @@ use super::throttled::Throttled;
 use super::{DiskQueue, DiskReport, Job};
 use crate::config::ConfigFiles;
 use crate::context::ServerContext;
+use crate::driver::SharedCore;
 use crate::lifecycle::shutdown::{exit_code, fatal};
+
+/// After a batch of so many operations at most, and with none waiting, this thread runs the turn that acknowledges them.
+const ANSWERED_HERE_MAX: u64 = 16;
 
 /// Starts the thread; it ends when the queue is closed and empty. An error of the disk ends the
 /// process: what cannot be made durable must not be acknowledged by going on.
@@ -28,19 +33,24 @@ pub fn spawn(
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
     context: Arc<ServerContext>,
+    core: Arc<SharedCore>,
 ) -> std::io::Result<JoinHandle<()>> {
+    let runtime = Handle::current();
     let saving = Arc::new(AtomicBool::new(false));
     let mut worker = Worker {
         config_files: ConfigFiles::new(&context.settings),
         storage,
         queue,
         context,
+        core,
         saving,
         unflushed: false,
     };
     std::thread::Builder::new()
         .name("quorate-storage".into())
         .spawn(move || {
+            // A turn of the core may start tasks.
+            let _runtime = runtime.enter();
             while let Some(ops) = worker.queue.take() {
                 if let Err(e) = worker.batch(ops) {
                     fatal(e.exit_code(), &format!("storage: {e}"));
@@ -75,6 +85,7 @@ struct Worker {
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
     context: Arc<ServerContext>,
+    core: Arc<SharedCore>,
     saving: Arc<AtomicBool>,
     unflushed: bool,
     config_files: Option<ConfigFiles>,
@@ -83,9 +94,10 @@ struct Worker {
 impl Worker {
     fn batch(&mut self, ops: VecDeque<Job>) -> Result<(), WorkError> {
         let metrics = &self.context.metrics;
-        metrics.batch_size.observe(ops.len() as u64);
+        let count = ops.len() as u64;
+        metrics.batch_size.observe(count);
         // All that waits is taken at once.
-        metrics.stages.log_queue.observe(ops.len() as u64);
+        metrics.stages.log_queue.observe(count);
         let mut done = None;
         for Job { seq, op, since } in ops {
             match op {
@@ -115,19 +127,15 @@ impl Worker {
                 }
                 DiskOp::Truncate { to } => {
                     self.flush()?;
-                    if let Some(before) = done.take() {
-                        self.queue.leave(DiskReport::Done(before));
-                    }
+                    self.report_done(done.take());
                     self.truncate(seq, to)?;
                     continue;
                 }
                 DiskOp::ReadLog { after, link } => {
                     self.flush()?;
-                    if let Some(before) = done.take() {
-                        self.queue.leave(DiskReport::Done(before));
-                    }
+                    self.report_done(done.take());
                     let found = self.log_after(after)?;
-                    self.queue.leave(DiskReport::LogRead(seq, link, found));
+                    self.queue.report(DiskReport::LogRead(seq, link, found));
                     continue;
                 }
                 DiskOp::InstallSnapshot(state) => {
@@ -151,9 +159,24 @@ impl Worker {
         }
         self.flush()?;
         if let Some(through) = done {
-            self.queue.leave(DiskReport::Done(through));
+            self.acknowledge(through, count);
         }
         Ok(())
+    }
+
+    fn report_done(&self, through: Option<DiskSeq>) {
+        if let Some(through) = through {
+            self.queue.report(DiskReport::Done(through));
+        }
+    }
+
+    /// A batch of `count` operations is durable.
+    fn acknowledge(&self, through: DiskSeq, count: u64) {
+        self.queue.leave(DiskReport::Done(through));
+        let has_time = count <= ANSWERED_HERE_MAX && self.queue.is_empty();
+        if !(has_time && self.core.handle_disk_reports()) {
+            self.queue.wake_driver();
+        }
     }
 
     /// Writes a transaction that waits since then.
@@ -213,12 +236,12 @@ impl Worker {
             TruncOutcome::Truncated { last_zxid } => {
                 info!("truncated the log to {last_zxid}, as the leader asked");
                 let recovery = Box::new(recover(&mut self.storage, &self.context.settings)?);
-                self.queue.leave(DiskReport::Truncated(seq, recovery));
+                self.queue.report(DiskReport::Truncated(seq, recovery));
                 Ok(())
             }
             TruncOutcome::NeedSnapshot { why } => {
                 warn!("the leader asked to truncate the log to {to}, which is not possible: {why}");
-                self.queue.leave(DiskReport::TruncateImpossible(seq));
+                self.queue.report(DiskReport::TruncateImpossible(seq));
                 Ok(())
             }
         }

@@ -1,6 +1,6 @@
 //! Questions to the core that its published picture does not answer.
 //!
-//! They are rare and come from operators; the core's thread answers them between two turns, so each
+//! They are rare and come from operators; the driver answers them in a turn, so each
 //! must be quick: read, copy, no more.
 
 use tokio::sync::{mpsc, oneshot};
@@ -30,7 +30,7 @@ impl std::fmt::Debug for Query {
 pub struct Queries(mpsc::Sender<Query>);
 
 impl Queries {
-    /// A way to ask, and where the core's thread hears.
+    /// A way to ask, and where the driver hears.
     #[must_use]
     pub fn channel() -> (Self, mpsc::Receiver<Query>) {
         let (sender, receiver) = mpsc::channel(QUERIES_MAX);

@@ -2,10 +2,11 @@
 //!
 //! Nothing in here waits: a queue that is full closes its connection, and the core is informed.
 
-use std::collections::HashMap;
+use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use foldhash::HashMap;
 use tokio::sync::watch;
 use tracing::{debug, info};
 use zk_core::{
@@ -17,6 +18,8 @@ use zk_wire::membership::{HostPort, ServerSpec};
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
+use super::touched::Touched;
+use crate::clock::ms;
 use crate::config::BindAddress;
 use crate::context::ServerContext;
 use crate::disk::DiskQueue;
@@ -24,7 +27,7 @@ use crate::net::client_port::{Client, OUTBOX_MAX_BYTES, tell_closed};
 use crate::net::election_port::ElectionPort;
 use crate::net::members;
 use crate::net::nonce;
-use crate::net::outbox::Outbox;
+use crate::net::outbox::{Outbox, Pushed};
 use crate::net::quorum_port::snapshot::{self, Activity};
 use crate::net::quorum_port::{Dial, LeaderSide, LearnerSide};
 use crate::observability::events;
@@ -111,8 +114,9 @@ pub struct Router {
     peers: Option<PeerPorts>,
     clients: HashMap<ConnId, Arc<Client>>,
     links: HashMap<LinkId, Arc<Outbox>>,
-    touched_clients: Vec<Arc<Client>>,
-    touched_links: Vec<Arc<Outbox>>,
+    touched: Touched,
+    /// Where packets are encoded.
+    packet: Vec<u8>,
     /// What is measured on the way.
     pub(crate) flow: Flow,
     /// Where requests are traced.
@@ -120,7 +124,7 @@ pub struct Router {
     /// The last transaction that was applied here, for replies without a zxid.
     zxid_applied: i64,
     /// What the core must hear about, because carrying it out failed.
-    feedback: Vec<Input>,
+    feedback: VecDeque<Input>,
 }
 
 impl Router {
@@ -139,12 +143,12 @@ impl Router {
             context,
             disk,
             peers,
-            clients: HashMap::new(),
-            links: HashMap::new(),
-            touched_clients: Vec::new(),
-            touched_links: Vec::new(),
+            clients: HashMap::default(),
+            links: HashMap::default(),
+            touched: Touched::default(),
+            packet: Vec::new(),
             zxid_applied: 0,
-            feedback: Vec::new(),
+            feedback: VecDeque::new(),
         }
     }
 
@@ -205,18 +209,18 @@ impl Router {
         }
     }
 
-    /// Wakes the sockets that got something, once each; returns what the core must hear.
-    pub fn end_turn(&mut self) -> Vec<Input> {
-        for client in self.touched_clients.drain(..) {
-            client.outbox.flush();
-        }
-        for link in self.touched_links.drain(..) {
-            link.flush();
-        }
+    /// What the core must hear, because an output could not be carried out.
+    pub(super) fn next_feedback(&mut self) -> Option<Input> {
+        self.feedback.pop_front()
+    }
+
+    /// Returns what got something in this turn.
+    pub(super) fn end_turn(&mut self) -> Touched {
+        self.flow.turn(&self.context.metrics);
         if let Some(writes) = &mut self.writes {
             writes.forget_applied();
         }
-        std::mem::take(&mut self.feedback)
+        std::mem::take(&mut self.touched)
     }
 
     fn one(&mut self, output: Output) {
@@ -224,6 +228,7 @@ impl Router {
             Output::Disk { seq, op } => {
                 self.note_disk(seq, &op);
                 self.disk.push(seq, op);
+                self.touched.disk.get_or_insert_with(|| self.disk.clone());
             }
             Output::Notify { to, notification } => {
                 if let Some(peers) = &self.peers {
@@ -394,7 +399,7 @@ impl Router {
         }
         if addresses.is_empty() {
             info!("the leader, server {leader}, is not a member");
-            self.feedback.push(Input::LinkClosed { link });
+            self.feedback.push_back(Input::LinkClosed { link });
             return;
         }
         let dial = Dial {
@@ -409,13 +414,10 @@ impl Router {
         let Some(outbox) = self.links.get(&link) else {
             return;
         };
-        if outbox.push(packet.encode()).is_ok() {
-            if !self
-                .touched_links
-                .last()
-                .is_some_and(|last| Arc::ptr_eq(last, outbox))
-            {
-                self.touched_links.push(outbox.clone());
+        packet.encode_into(&mut self.packet);
+        if let Ok(pushed) = outbox.push_from(&mut self.packet) {
+            if pushed == Pushed::First {
+                self.touched.links.push(outbox.clone());
             }
             return;
         }
@@ -423,7 +425,7 @@ impl Router {
         LINKS.info(None, line);
         outbox.finish("too far behind");
         self.links.remove(&link);
-        self.feedback.push(Input::LinkClosed { link });
+        self.feedback.push_back(Input::LinkClosed { link });
     }
 
     fn send_frame(&mut self, conn: ConnId, frame: &bytes::Bytes) {
@@ -446,8 +448,7 @@ impl Router {
                 metrics.processors.stale_replies.inc();
             }
             metrics.latency.observe_ms(took);
-            let [took_ms, now_ms] =
-                [took, now].map(|t| u64::try_from(t.as_millis()).unwrap_or(u64::MAX));
+            let [took_ms, now_ms] = [took, now].map(ms);
             let asked = client
                 .stats
                 .replied(frame, took_ms, now_ms, self.zxid_applied);
@@ -466,13 +467,9 @@ impl Router {
                 None => {}
             }
         }
-        if client.outbox.push_frame(frame).is_ok() {
-            if !self
-                .touched_clients
-                .last()
-                .is_some_and(|last| Arc::ptr_eq(last, client))
-            {
-                self.touched_clients.push(client.clone());
+        if let Ok(pushed) = client.outbox.push_frame(frame) {
+            if pushed == Pushed::First {
+                self.touched.clients.push(client.clone());
             }
             self.context.relieve();
             return;
@@ -485,7 +482,7 @@ impl Router {
         client.outbox.finish("the client does not read its replies");
         self.clients.remove(&conn);
         self.flow.closed(conn);
-        self.feedback.push(Input::ClientClosed { conn });
+        self.feedback.push_back(Input::ClientClosed { conn });
     }
 }
 

@@ -8,7 +8,7 @@ mod peers;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, available_parallelism};
 use std::time::Duration;
 
 use quorate_telemetry::Log;
@@ -24,7 +24,7 @@ use crate::context::ServerContext;
 use crate::disk::{self, DiskQueue};
 use crate::driver::query::Queries;
 use crate::driver::router::Router;
-use crate::driver::{self, Driver, QUEUE_LEN};
+use crate::driver::{Driver, QUEUE_LEN};
 use crate::lifecycle::peer_config::peer_config;
 use crate::lifecycle::reload;
 use crate::lifecycle::shutdown::{Ending, SHUTDOWN_MAX, exit_code, fatal, requested};
@@ -42,6 +42,9 @@ pub use error::ServeError;
 /// to stop, and less than what makes a container's restarts slow.
 const LOCK_PATIENCE: Duration = Duration::from_secs(20);
 
+/// Threads for the sockets and the core, even with one processor: a long task on one does not stop heartbeats.
+const THREADS_MIN: usize = 2;
+
 /// Between two looks whether it is free.
 const LOCK_PAUSE: Duration = Duration::from_millis(200);
 
@@ -53,6 +56,11 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
     let clock = Clock::start();
     descriptors::raise();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(
+            available_parallelism()
+                .map_or(1, usize::from)
+                .max(THREADS_MIN),
+        )
         .enable_all()
         .build()?;
     // A pod that is deleted by force may come back elsewhere while its last process still ends.
@@ -125,23 +133,24 @@ async fn serve_with_telemetry(
     let (peer_tx, peer_rx) = mpsc::channel::<PeerMessage>(QUEUE_LEN);
     let (stop_tx, stop_rx) = watch::channel(false);
     let queue = Arc::new(DiskQueue::default());
-    let storage_thread = disk::spawn(storage, queue.clone(), context.clone())?;
+    let storage_thread = disk::spawn(storage, queue.clone(), context.clone(), port.core.clone())?;
     let security = peers::open_tls(&context)?;
     let ports = peers::ports(&context, &runtime, security, &peer_tx);
     if let Some(ports) = &ports {
         peers::open_election_port(&context.settings, ports);
     }
     let client_bind = ports.as_ref().map(|ports| ports.client_bind.subscribe());
-    let core_thread = driver::spawn(Driver {
-        peer,
-        router: Router::new(context.clone(), queue.clone(), ports),
+    let router = Router::new(context.clone(), queue.clone(), ports);
+    let driver = Driver {
+        core: port.core.clone(),
         context: context.clone(),
         disk: queue.clone(),
         clients: client_rx,
         peers: peer_rx,
         queries: query_rx,
         stop: stop_rx,
-    })?;
+    };
+    let driver = driver.spawn(peer, router);
     client_ports.serve(&port, client_bind);
     if context.settings.runtime.revision.is_some() {
         tokio::spawn(reload::watch(context.clone(), pod.cloned()));
@@ -160,7 +169,7 @@ async fn serve_with_telemetry(
         .telemetry
         .audit
         .server("serverStop", Outcome::Invoked);
-    stop(stop_tx, core_thread, queue, storage_thread).await;
+    stop(stop_tx, driver, queue, storage_thread).await;
     // The channels must outlive the driver, which takes a closed one for an endless stream.
     drop((client_tx, peer_tx));
     Ok(ending)
@@ -187,18 +196,18 @@ fn read_data(
 /// Lets the core finish its turn and the disk everything it was given.
 async fn stop(
     stop: watch::Sender<bool>,
-    core: JoinHandle<()>,
+    driver: tokio::task::JoinHandle<()>,
     queue: Arc<DiskQueue>,
     storage: JoinHandle<()>,
 ) {
     stop.send_replace(true);
-    let joined = tokio::task::spawn_blocking(move || {
-        let core = core.join();
+    let joined = async {
+        let driven = driver.await;
         queue.close();
-        (core, storage.join())
-    });
+        (driven, tokio::task::spawn_blocking(|| storage.join()).await)
+    };
     match tokio::time::timeout(SHUTDOWN_MAX, joined).await {
-        Ok(Ok((Ok(()), Ok(())))) => info!("stopped"),
+        Ok((Ok(()), Ok(Ok(())))) => info!("stopped"),
         Ok(_) => fatal(exit_code::UNEXPECTED, "a thread panicked"),
         Err(_) => warn!(
             "the disk did not finish within {} s",

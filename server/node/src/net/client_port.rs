@@ -12,6 +12,7 @@ mod large;
 mod listener;
 mod places;
 mod request_throttle;
+mod shared_reads;
 mod stats;
 mod superuser;
 mod znode;

@@ -1,19 +1,23 @@
 //! What is still to be written to one socket, and what all sockets of clients have of it.
 //!
-//! The core's thread puts frames in and never waits; the socket's task takes everything that is
-//! there in one piece and writes it. Frames of one turn thus leave in one write, and a slow reader
-//! costs memory up to a limit and then its connection, but never a moment of the core.
+//! A turn of the core puts frames in and never waits. They leave in one write: by the thread of the turn if the socket
+//! takes them at once, else by the socket's task. A slow reader costs memory up to a limit and then its connection,
+//! but never a moment of the core.
+
+mod direct;
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Duration, Instant, timeout};
+
+pub use direct::{Direct, PlainWriter};
 
 /// From this size on a piece is queued by reference and not copied.
 const COPY_MAX_BYTES: usize = 16 * 1024;
@@ -21,6 +25,9 @@ const COPY_MAX_BYTES: usize = 16 * 1024;
 /// Small pieces are put together up to about this size, so that memory is free again as they are written, and no
 /// buffer is so large that the allocator would fetch it from the system each time.
 const CHUNK_BYTES: usize = 32 * 1024;
+
+/// The first buffer for small pieces, bytes. An idle connection has none.
+const TAIL_MIN_BYTES: usize = 1024;
 
 /// Pieces of a stream that may wait for the socket.
 const PIECES_AHEAD: usize = 4;
@@ -100,7 +107,11 @@ impl fmt::Debug for Chunk {
 #[derive(Debug, Default)]
 struct State {
     chunks: VecDeque<Chunk>,
-    tail: BytesMut,
+    tail: Vec<u8>,
+    direct: Direct,
+    writer: Writer,
+    /// Whether somebody was told to flush, and has not done it yet.
+    is_touched: bool,
     queued_bytes: usize,
     /// Taken from the queue, and not yet with the system.
     writing_bytes: usize,
@@ -111,6 +122,24 @@ struct State {
     finished: Option<String>,
     /// Nothing is written any more.
     discarded: bool,
+}
+
+/// Who writes to the socket: one at a time, so that bytes stay in order.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    #[default]
+    Nobody,
+    Task,
+    Direct,
+}
+
+/// Whether whoever added something has to flush.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pushed {
+    /// Yes: it is the first since the last flush.
+    First,
+    /// No: a flush is due already.
+    More,
 }
 
 /// The queue is over its limit: the connection must go.
@@ -144,32 +173,61 @@ impl Outbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Lets [`Outbox::write_here`] write to this socket.
+    pub fn connect(&self, direct: Direct) {
+        self.lock().direct = direct;
+    }
+
+    /// Bytes that are not with the system yet.
+    #[must_use]
+    pub fn held_bytes(&self) -> usize {
+        self.lock().held_bytes()
+    }
+
     /// Adds a payload behind its four-byte length.
     ///
     /// # Errors
     /// [`Overflow`]; nothing was added.
-    pub fn push_frame(&self, payload: &Bytes) -> Result<(), Overflow> {
+    pub fn push_frame(&self, payload: &Bytes) -> Result<Pushed, Overflow> {
         let len = i32::try_from(payload.len()).map_err(|_| Overflow)?;
         let mut state = self.lock();
         if state.reserve(4 + payload.len(), self.limit_bytes)? {
-            state.tail.put_i32(len);
-            state.append(payload.clone());
+            state.copy(&len.to_be_bytes());
+            state.append(payload);
             self.sum_up(&mut state);
         }
-        Ok(())
+        Ok(state.touch())
     }
 
     /// Adds bytes as they are.
     ///
     /// # Errors
     /// [`Overflow`]; nothing was added.
-    pub fn push(&self, raw: Bytes) -> Result<(), Overflow> {
+    pub fn push(&self, raw: Bytes) -> Result<Pushed, Overflow> {
         let mut state = self.lock();
         if state.reserve(raw.len(), self.limit_bytes)? {
-            state.append(raw);
+            state.append(&raw);
             self.sum_up(&mut state);
         }
-        Ok(())
+        Ok(state.touch())
+    }
+
+    /// The same, and leaves `buffer` empty for the next bytes. A long one is taken, and a short one copied.
+    ///
+    /// # Errors
+    /// [`Overflow`]; nothing was added.
+    pub fn push_from(&self, buffer: &mut Vec<u8>) -> Result<Pushed, Overflow> {
+        if buffer.len() >= COPY_MAX_BYTES {
+            return self.push(std::mem::take(buffer).into());
+        }
+        let mut state = self.lock();
+        let has_room = state.reserve(buffer.len(), self.limit_bytes);
+        if has_room == Ok(true) {
+            state.copy(buffer);
+            self.sum_up(&mut state);
+        }
+        buffer.clear();
+        has_room.map(|_| state.touch())
     }
 
     /// Adds a stream of bytes, whose pieces are made as fast as the socket takes them.
@@ -181,7 +239,43 @@ impl Outbox {
 
     /// Tells the socket's task that there is something; once per turn is enough.
     pub fn flush(&self) {
+        self.lock().is_touched = false;
         self.wake.notify_one();
+    }
+
+    /// Writes on the calling thread what the socket takes at once, and leaves the rest to its task.
+    pub fn write_here(&self) {
+        let mut state = self.lock();
+        state.is_touched = false;
+        let is_free = state.writer == Writer::Nobody && state.chunks.is_empty();
+        if is_free && state.tail.is_empty() {
+            return;
+        }
+        let Some(socket) = state.direct.socket().filter(|_| is_free) else {
+            drop(state);
+            return self.wake.notify_one();
+        };
+        let bytes = std::mem::take(&mut state.tail);
+        state.writing_bytes = std::mem::take(&mut state.queued_bytes);
+        state.writer = Writer::Direct;
+        drop(state);
+        // After an error the task tries, and ends the connection.
+        let written = socket.try_write(&bytes).unwrap_or(0);
+        let mut state = self.lock();
+        state.writer = Writer::Nobody;
+        state.writing_bytes = 0;
+        if written < bytes.len() && !state.discarded {
+            let rest = Bytes::from(bytes).slice(written..);
+            state.queued_bytes += rest.len();
+            state.chunks.push_front(Chunk::Bytes(rest));
+        }
+        self.sum_up(&mut state);
+        let has_more =
+            !state.chunks.is_empty() || !state.tail.is_empty() || state.finished.is_some();
+        drop(state);
+        if has_more {
+            self.wake.notify_one();
+        }
     }
 
     /// Ends the queue: what is in it is written, then the connection closes.
@@ -196,7 +290,7 @@ impl Outbox {
         state.discarded = true;
         state.finished.get_or_insert(why.into());
         let left = std::mem::take(&mut state.chunks);
-        state.tail = BytesMut::new();
+        state.tail = Vec::new();
         (state.queued_bytes, state.writing_bytes) = (0, 0);
         state.stuck_since = None;
         self.sum_up(&mut state);
@@ -230,7 +324,7 @@ impl Outbox {
     /// Those of the socket.
     pub async fn drain_to<W: AsyncWrite + Unpin>(&self, socket: &mut W) -> std::io::Result<String> {
         loop {
-            let (mut chunks, finished) = self.take();
+            let (chunks, finished) = self.take();
             if chunks.is_empty() {
                 if let Some(why) = finished {
                     return Ok(why);
@@ -238,42 +332,62 @@ impl Outbox {
                 self.wake.notified().await;
                 continue;
             }
-            let write = async {
-                while let Some(chunk) = chunks.pop_front() {
-                    let len = match chunk {
-                        Chunk::Bytes(bytes) => {
-                            socket.write_all(&bytes).await?;
-                            bytes.len()
-                        }
-                        Chunk::Stream(pieces) => {
-                            write_stream(pieces, socket).await?;
-                            0
-                        }
-                    };
-                    if !chunks.is_empty() {
-                        self.written(len);
+            // Boxed, because an idle connection should not carry the state of a write.
+            Box::pin(self.write(chunks, finished.is_some(), socket)).await?;
+        }
+    }
+
+    /// Writes what was taken; the last bytes of a connection get only some time.
+    async fn write<W: AsyncWrite + Unpin>(
+        &self,
+        mut chunks: VecDeque<Chunk>,
+        is_last: bool,
+        socket: &mut W,
+    ) -> std::io::Result<()> {
+        let write = async {
+            while let Some(chunk) = chunks.pop_front() {
+                let len = match chunk {
+                    Chunk::Bytes(bytes) => {
+                        socket.write_all(&bytes).await?;
+                        bytes.len()
                     }
-                }
-                socket.flush().await
-            };
-            if finished.is_some() {
-                timeout(DRAIN_MAX, write)
-                    .await
-                    .map_err(|_| std::io::ErrorKind::TimedOut)??;
-            } else {
-                tokio::select! {
-                    done = write => done?,
-                    () = self.finished_for_long() => return Err(std::io::ErrorKind::TimedOut.into()),
+                    Chunk::Stream(pieces) => {
+                        write_stream(pieces, socket).await?;
+                        0
+                    }
+                };
+                if !chunks.is_empty() {
+                    self.written(len);
                 }
             }
+            socket.flush().await
+        };
+        if is_last {
+            return timeout(DRAIN_MAX, write)
+                .await
+                .map_err(|_| std::io::ErrorKind::TimedOut)?;
+        }
+        tokio::select! {
+            biased;
+            done = write => done,
+            () = self.finished_for_long() => Err(std::io::ErrorKind::TimedOut.into()),
         }
     }
 
     /// All that waits, to be written; what was taken before is written by now.
     fn take(&self) -> (VecDeque<Chunk>, Option<String>) {
         let mut state = self.lock();
+        if state.writer == Writer::Direct {
+            // That thread wakes the task if anything is left.
+            return (VecDeque::new(), None);
+        }
         state.cut_tail();
         let chunks = std::mem::take(&mut state.chunks);
+        state.writer = if chunks.is_empty() {
+            Writer::Nobody
+        } else {
+            Writer::Task
+        };
         state.writing_bytes = std::mem::take(&mut state.queued_bytes);
         state.stuck_since = (!chunks.is_empty()).then(Instant::now);
         self.sum_up(&mut state);
@@ -364,22 +478,41 @@ impl State {
         Ok(true)
     }
 
-    fn append(&mut self, raw: Bytes) {
+    fn touch(&mut self) -> Pushed {
+        if std::mem::replace(&mut self.is_touched, true) {
+            Pushed::More
+        } else {
+            Pushed::First
+        }
+    }
+
+    fn append(&mut self, raw: &Bytes) {
         if raw.len() < COPY_MAX_BYTES {
-            self.tail.extend_from_slice(&raw);
-            if self.tail.len() >= CHUNK_BYTES {
-                self.cut_tail();
-            }
+            self.copy(raw);
         } else {
             self.cut_tail();
-            self.chunks.push_back(Chunk::Bytes(raw));
+            self.chunks.push_back(Chunk::Bytes(raw.clone()));
         }
+    }
+
+    fn copy(&mut self, bytes: &[u8]) {
+        if self.tail.len() + bytes.len() > CHUNK_BYTES {
+            self.cut_tail();
+        }
+        if self.tail.is_empty() {
+            self.tail.reserve(TAIL_MIN_BYTES);
+        }
+        self.tail.extend_from_slice(bytes);
     }
 
     fn cut_tail(&mut self) {
         if !self.tail.is_empty() {
-            let tail = self.tail.split().freeze();
-            self.chunks.push_back(Chunk::Bytes(tail));
+            let mut tail = std::mem::take(&mut self.tail);
+            // The limits count bytes, so a waiting buffer must not be much larger than its content.
+            if tail.capacity() > 2 * tail.len() {
+                tail.shrink_to_fit();
+            }
+            self.chunks.push_back(Chunk::Bytes(tail.into()));
         }
     }
 }

@@ -11,10 +11,10 @@ use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
 use zk_wire::txn::TxnHeader;
 
-use crate::clock::Clock;
+use crate::clock::{Clock, ms};
 use crate::observability::metrics::{Metrics, Steps, Times};
 
-/// What is remembered for it, by the one thread that has the core.
+/// What is remembered for it, under the lock of the core.
 #[derive(Debug)]
 pub(crate) struct Flow {
     clock: Clock,
@@ -26,10 +26,6 @@ pub(crate) struct Flow {
     /// As learner: when it began to be synchronized.
     sync_began: Option<Duration>,
     steps: Steps,
-}
-
-fn ms(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Flow {

@@ -11,6 +11,7 @@ mod namespaces;
 mod own;
 mod processors;
 mod quantiles;
+mod reads;
 mod samples;
 mod space;
 mod stages;
@@ -31,6 +32,8 @@ pub use histogram::Histogram;
 pub use limits::Limit;
 pub use namespaces::Namespaces;
 pub use processors::Processors;
+pub(crate) use reads::AnsweredRead;
+pub use reads::SharedReads;
 pub use space::watch as watch_space;
 pub use stages::Stages;
 pub(crate) use steps::{Steps, Times};
@@ -156,6 +159,8 @@ pub struct Metrics {
     pub election_duration: Histogram,
     /// Times in which this server served under no leader.
     pub leaderless: Absence,
+    /// How long the turns of the core took, ns.
+    pub core_busy_ns: Counter,
     /// Times that this server transferred the leadership.
     pub transfers: Counter,
     /// Times that it could not.
@@ -234,11 +239,17 @@ pub struct Metrics {
     pub stages: Stages,
     /// What Apache measures of its request processors.
     pub processors: Processors,
+    /// Reads that are not in the metrics above yet.
+    pub shared_reads: SharedReads,
 }
 
 impl Metrics {
     /// Counts what the core tells of a namespace; false: it tells of something else.
     pub(crate) fn namespace_event(&self, event: &PeerEvent) -> bool {
+        if matches!(event, PeerEvent::NamespaceGone { .. }) {
+            // Later, they would bring its metrics back.
+            self.collect_reads();
+        }
         self.namespaces.event(event, &self.limits)
     }
 

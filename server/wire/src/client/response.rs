@@ -90,7 +90,13 @@ impl Response {
     /// Writes header and body.
     #[must_use]
     pub fn encode(&self, xid: Xid, zxid: i64) -> Bytes {
-        let mut w = Writer::with_capacity(96);
+        let data_len = if let Self::Data(Some(data), _) = self {
+            data.len()
+        } else {
+            0
+        };
+        // Header, length of the data and Stat.
+        let mut w = Writer::with_capacity(88 + data_len);
         ReplyHeader { xid, zxid, err: 0 }.encode(&mut w);
         match self {
             Self::Empty => {}

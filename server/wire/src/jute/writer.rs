@@ -1,11 +1,11 @@
 //! The mirror image of the reader (`BinaryOutputArchive`).
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 /// Appends jute fields to a growing buffer.
 #[derive(Debug, Default)]
 pub struct Writer {
-    out: BytesMut,
+    out: Vec<u8>,
 }
 
 impl Writer {
@@ -19,8 +19,17 @@ impl Writer {
     #[must_use]
     pub fn with_capacity(n: usize) -> Self {
         Self {
-            out: BytesMut::with_capacity(n),
+            out: Vec::with_capacity(n),
         }
+    }
+
+    /// A writer that appends to `out`.
+    pub(crate) fn behind(out: Vec<u8>) -> Self {
+        Self { out }
+    }
+
+    pub(crate) fn into_vec(self) -> Vec<u8> {
+        self.out
     }
 
     /// Bytes written so far.
@@ -38,27 +47,30 @@ impl Writer {
     /// Ends writing.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
-        self.out.freeze()
+        self.out.into()
     }
 
     /// Writes a boolean as 0 or 1.
     pub fn bool(&mut self, v: bool) {
-        self.out.put_u8(u8::from(v));
+        self.out.push(u8::from(v));
     }
 
     /// Writes an `int`.
+    #[inline]
     pub fn i32(&mut self, v: i32) {
-        self.out.put_i32(v);
+        self.raw(&v.to_be_bytes());
     }
 
     /// Writes a `long`.
+    #[inline]
     pub fn i64(&mut self, v: i64) {
-        self.out.put_i64(v);
+        self.raw(&v.to_be_bytes());
     }
 
     /// Writes bytes without a length.
+    #[inline]
     pub fn raw(&mut self, v: &[u8]) {
-        self.out.put_slice(v);
+        self.out.extend_from_slice(v);
     }
 
     /// Writes a length or count.

@@ -1,5 +1,7 @@
 //! Each transaction on a small tree; the digest always equals the sum over the nodes.
 
+use std::sync::Arc;
+
 use zk_wire::txn::TxnHeader;
 use zk_wire::{Epoch, Xid};
 

@@ -17,7 +17,7 @@ use crate::io::{ConnId, LinkId, Output, Outputs};
 use crate::peer::configs::config_of;
 use crate::peer::disk::After;
 use crate::peer::local::{Local, ends_session};
-use crate::request::order::Returning;
+use crate::request::clients::Returning;
 use crate::request::outstanding::Outstanding;
 use crate::request::prep::{Asker, Write, prepare};
 use crate::session::{LocalView, SessionCheck, SessionTracker};
@@ -194,15 +194,11 @@ impl Broadcast {
             // #[gamma::skip(relational, reason = "the same unless the simulator turns this bug on")]
             return self.acked.get(&me).is_some_and(|z| *z >= head);
         }
-        let acked = self
-            .acked
-            .iter()
-            .filter(|(_, z)| **z >= head)
-            .map(|(sid, _)| *sid);
+        let acked = |sid| self.acked_by(sid) >= head;
         if local.cfg.bugs.reconfig_commits_without_new_quorum() {
-            return local.ensemble.without_proposed().is_quorum(acked);
+            return local.ensemble.without_proposed().is_quorum_of(acked);
         }
-        local.ensemble.is_quorum(acked)
+        local.ensemble.is_quorum_of(acked)
     }
 }
 

@@ -2,6 +2,7 @@
 //! answered at once.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use zk_wire::client::{ErrorCode, OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, Transfer};
@@ -12,11 +13,11 @@ use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::peer::local::Local;
-use crate::request::order::{Returning, Submission, Submitted};
+use crate::request::clients::{Returning, Submission, Submitted};
 use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::status::PeerEvent;
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 /// A request on its way to becoming a transaction.
 #[derive(Debug)]
@@ -27,7 +28,7 @@ pub(super) struct Ask {
     /// leadership transfer, a later one may close the session.
     pub(super) was_local: bool,
     pub(super) xid: Xid,
-    pub(super) auth: Vec<Id>,
+    pub(super) auth: Arc<[Id]>,
     pub(super) write: Write,
 }
 
@@ -39,7 +40,7 @@ impl Ask {
             session,
             was_local: false,
             xid: Xid(0),
-            auth: Vec::new(),
+            auth: Arc::default(),
             write,
         }
     }
@@ -139,6 +140,13 @@ impl Leading {
             return false;
         };
         b.sessions.touch(session, timeout_ms, now.mono)
+    }
+
+    /// Whether a session lives, has not moved, and needs no sign of life at `now`.
+    pub(crate) fn is_touched_here(&self, session: SessionId, timeout_ms: i32, now: Mono) -> bool {
+        let broadcast = self.stage.broadcast();
+        broadcast.is_some_and(|b| b.sessions.is_touched(session, timeout_ms, now))
+            && !self.has_moved(session)
     }
 
     /// Whether a session of one of this server's own clients acts through another server by now.
@@ -315,7 +323,7 @@ impl Leading {
                 session,
                 was_local: false,
                 xid,
-                auth,
+                auth: auth.into(),
                 write,
             },
             local,

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use zk_wire::SessionId;
 
 use crate::io::{ConnId, LinkId};
-use crate::request::order::Returning;
+use crate::request::clients::Returning;
 
 /// Who asked.
 #[derive(Debug, Clone, Copy)]

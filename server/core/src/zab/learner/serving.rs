@@ -17,7 +17,7 @@ use crate::peer::configs::config_of;
 use crate::peer::disk::After;
 use crate::peer::local::Local;
 use crate::peer::role_change::RoleChange;
-use crate::request::order::{Returning, Submission, Submitted};
+use crate::request::clients::{Returning, Submission, Submitted};
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -321,7 +321,7 @@ impl Learner {
                 xid,
                 op: op.to_wire(),
                 body,
-                auth,
+                auth: auth.to_vec(),
             },
             out,
         );
@@ -404,6 +404,11 @@ impl Learner {
                 packet: Packet::Transfer(Transfer::Leaves),
             });
         }
+    }
+
+    /// Whether the next ping has a sign of life of this session already.
+    pub(crate) fn is_touched(&self, session: SessionId, timeout_ms: i32) -> bool {
+        matches!(self.stage, Stage::Serving) && self.touched.get(&session) == Some(&timeout_ms)
     }
 
     /// A sign of life of a session, sent with the next ping.

@@ -34,12 +34,23 @@ pub(super) async fn admit<R: AsyncRead + Unpin>(
 ) -> Result<Passed, Ending> {
     let context = &frames.port.context;
     let (clock, metrics) = (context.clock, &context.metrics);
-    let rules = &context.settings.limits.requests;
     let came = clock.elapsed();
     client.throttle.admit(came, large, &metrics.limits).await;
     if !client.throttle.is_throttled() {
         return Ok(Passed::InTime);
     }
+    // Boxed, because it is rare, and each connection would carry its state.
+    Box::pin(wait_at_throttle(frames, client, came)).await
+}
+
+async fn wait_at_throttle<R: AsyncRead + Unpin>(
+    frames: &mut Frames<'_, R>,
+    client: &Client,
+    came: Duration,
+) -> Result<Passed, Ending> {
+    let context = &frames.port.context;
+    let (clock, metrics) = (context.clock, &context.metrics);
+    let rules = &context.settings.limits.requests;
     metrics.request_throttle_wait_count.inc();
     metrics.limits.count(Limit::Throttle);
     let began = clock.elapsed();

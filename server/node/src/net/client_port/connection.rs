@@ -7,10 +7,11 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout, timeout_at};
 use zk_core::{ClientFrame, ConnId};
 use zk_wire::Id;
-use zk_wire::client::{ConnectRequest, RequestHeader};
+use zk_wire::client::{ConnectRequest, Request, RequestHeader};
 
 use crate::net::client_port::admission::{Passed, admit, late};
 use crate::net::client_port::ending::{Ending, other_protocol};
@@ -21,9 +22,10 @@ use crate::net::client_port::large::Large;
 use crate::net::client_port::listener::ClientPort;
 use crate::net::client_port::places::Place;
 use crate::net::client_port::request_throttle::RequestThrottle;
+use crate::net::client_port::shared_reads;
 use crate::net::client_port::stats::ConnStats;
 use crate::net::kerberos::Exchange;
-use crate::net::outbox::{DRAIN_MAX, Outbox};
+use crate::net::outbox::{DRAIN_MAX, Direct, Outbox, PlainWriter};
 use crate::observability::metrics::{Counter, Limit};
 use crate::observability::traces::Traced;
 
@@ -105,7 +107,7 @@ pub(super) async fn serve(
         return Ending::usual(e.to_string());
     }
     let deadline = Instant::now() + patience;
-    let greeted = match greet(port, speaks, stream, address, deadline).await {
+    let greeted = match Box::pin(greet(port, speaks, stream, address, deadline)).await {
         Ok(greeted) => greeted,
         Err(why) => return why,
     };
@@ -113,7 +115,8 @@ pub(super) async fn serve(
     if !secure {
         port.context.metrics.plain_connection(address.ip());
     }
-    let who = Who {
+    let mut who = Who {
+        direct: Direct::default(),
         address,
         secure,
         identities: greeted.identities(),
@@ -123,6 +126,8 @@ pub(super) async fn serve(
     match greeted {
         Greeted::Plain(stream) => {
             let (reader, writer) = stream.into_split();
+            let (writer, direct) = PlainWriter::share(writer);
+            who.direct = direct;
             converse(port, reader, writer, who).await
         }
         Greeted::Tls(accepted) => {
@@ -142,6 +147,7 @@ pub(super) async fn serve_within(
     deadline: Instant,
 ) -> Ending {
     let who = Who {
+        direct: Direct::default(),
         address,
         secure: true,
         identities,
@@ -154,6 +160,7 @@ pub(super) async fn serve_within(
 
 /// The other end of a connection.
 struct Who {
+    direct: Direct,
     address: SocketAddr,
     secure: bool,
     identities: Vec<Id>,
@@ -171,9 +178,11 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     who: Who,
 ) -> Ending {
     let mut frames = Frames::new(port, reader);
-    let first = match first_frame(&mut frames, who.deadline).await {
+    let first = match Box::pin(first_frame(&mut frames, who.deadline)).await {
         Ok(First::Connect(frame)) => frame,
-        Ok(First::Word(word)) => return answer_word(&mut frames, writer, word, who).await,
+        Ok(First::Word(word)) => {
+            return Box::pin(answer_word(&mut frames, writer, word, who)).await;
+        }
         Err(why) => return why,
     };
     let Ok(request) = ConnectRequest::decode(first.payload) else {
@@ -203,6 +212,7 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         received: Counter::default(),
         sent: Counter::default(),
     });
+    client.outbox.connect(who.direct);
     port.context.client_opened(conn, client.clone());
     let why = session(
         frames,
@@ -216,14 +226,10 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     .await;
     port.context.client_closed(conn);
     // A driver that is gone takes the process with it.
-    if port
-        .to_core
-        .send(ClientMessage::Closed { conn })
-        .await
-        .is_err()
-    {
+    let Ok(place) = port.to_core.reserve().await else {
         return why.and("shutting down");
-    }
+    };
+    place.send(ClientMessage::Closed { conn });
     why
 }
 
@@ -275,7 +281,7 @@ async fn session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         client: client.clone(),
         request,
     };
-    if port.to_core.send(connect).await.is_err() {
+    if Box::pin(port.to_core.send(connect)).await.is_err() {
         return Ending::usual("shutting down");
     }
     let why = tokio::select! {
@@ -357,6 +363,8 @@ async fn read_frames<R: AsyncRead + Unpin>(
     // The guard on nested fields allows what the server itself may have stored.
     let field_len_max = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
     let mut login = Exchange::default();
+    // Replies to shared reads leave together, and before this task waits for anything.
+    let mut has_replies = false;
     loop {
         let frame = match frames.next(RequestHeader::LEN).await {
             Ok(frame) => frame,
@@ -367,12 +375,24 @@ async fn read_frames<R: AsyncRead + Unpin>(
             Ok(request) => request,
             Err(e) => return Ending::Closed(format!("cannot read a request: {e}")),
         };
-        note_received(port, client);
         let context = &port.context;
         let mut traced = context
             .telemetry
             .traces
             .choose(|| Traced::new(&request, context.clock.elapsed()));
+        let is_answered =
+            traced.is_none() && shared_reads::answer(port, conn, client, &request, &raw);
+        has_replies |= is_answered;
+        if has_replies && !(is_answered && frames.has_short_frame()) {
+            has_replies = false;
+            client.outbox.write_here();
+        }
+        if is_answered {
+            // Other connections of this thread get their turn.
+            consume_budget().await;
+            continue;
+        }
+        note_received(port, client);
         match admit(&mut frames, client, frame.large).await {
             Ok(Passed::InTime) => {}
             Ok(Passed::Late) => {
@@ -383,20 +403,29 @@ async fn read_frames<R: AsyncRead + Unpin>(
             }
             Err(why) => return why,
         }
+        let sent = context.clock.elapsed();
         if let Some(traced) = &mut traced {
-            traced.admitted = context.clock.elapsed();
+            traced.admitted = sent;
         }
         client.stats.asked(&raw, traced);
         drop(raw);
-        request = login.judge(request, context, client.address.ip()).await;
-        let message = ClientMessage::Frame {
+        if matches!(
+            request,
+            ClientFrame::Request {
+                request: Request::Sasl { .. },
+                ..
+            }
+        ) {
+            request = Box::pin(login.judge(request, context, client.address.ip())).await;
+        }
+        let Ok(place) = port.to_core.reserve().await else {
+            return Ending::usual("shutting down");
+        };
+        place.send(ClientMessage::Frame {
             conn,
             frame: request,
-            sent: context.clock.elapsed(),
-        };
-        if port.to_core.send(message).await.is_err() {
-            return Ending::usual("shutting down");
-        }
+            sent,
+        });
     }
 }
 

@@ -1,8 +1,11 @@
 //! Frames as they come from a client's socket.
 
-use bytes::{Bytes, BytesMut};
+use std::future::poll_fn;
+use std::pin::pin;
+
+use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
-use zk_wire::frame::take_frame;
+use zk_wire::frame::whole_frame_len;
 
 use crate::net::client_port::ending::Ending;
 use crate::net::client_port::large::{self, Large, Room, Share};
@@ -68,6 +71,13 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         Some((usize::try_from(len).ok()?, op))
     }
 
+    /// Whether [`Frames::next`] has a frame without waiting.
+    pub(super) fn has_short_frame(&self) -> bool {
+        self.announced().is_some_and(|(len, op)| {
+            4 + len <= self.buf.len() && large::is_short(large::weight(len, op))
+        })
+    }
+
     /// Takes a frame of at least `min` bytes, if a whole one is there.
     ///
     /// It comes in an allocation of its own: parts of it may be kept for years as a node's data, and
@@ -99,19 +109,21 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
                  jute.maxbuffer on all servers and clients"
             )));
         }
-        let frame = take_frame(&mut self.buf, min, max);
-        let frame = frame.map_err(|e| {
+        let len = whole_frame_len(&self.buf, min, max).map_err(|e| {
             Ending::Closed(format!("it sent data that is not a ZooKeeper request: {e}"))
         })?;
-        let Some(frame) = frame else { return Ok(None) };
-        if frame.len() >= KEPT_BUFFER_BYTES {
+        let Some(len) = len else { return Ok(None) };
+        self.buf.advance(4);
+        let payload = if len >= OWN_BUFFER_BYTES {
+            self.buf.split_to(len).freeze()
+        } else {
+            let payload = Bytes::copy_from_slice(self.buf.get(..len).unwrap_or_default());
+            self.buf.advance(len);
+            payload
+        };
+        if len >= KEPT_BUFFER_BYTES {
             self.buf = BytesMut::from(self.buf.as_ref());
         }
-        let payload = if frame.len() >= OWN_BUFFER_BYTES {
-            frame
-        } else {
-            Bytes::copy_from_slice(&frame)
-        };
         Ok(Some(Frame {
             payload,
             large: Large::of(self.share.take(), self.room.take()),
@@ -142,8 +154,16 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
     /// Reads some more bytes; says why there are none.
     pub(super) async fn more(&mut self) -> Result<(), Ending> {
         let wanted = self.make_room().await;
-        self.buf.reserve(wanted);
-        match self.reader.read_buf(&mut self.buf).await {
+        let read = poll_fn(|cx| {
+            self.buf.reserve(wanted);
+            let read = pin!(self.reader.read_buf(&mut self.buf)).poll(cx);
+            if read.is_pending() && self.buf.is_empty() {
+                // An idle connection has no buffer.
+                self.buf = BytesMut::new();
+            }
+            read
+        });
+        match read.await {
             Ok(0) => Err(Ending::usual("closed by the client")),
             Ok(n) => {
                 self.port.context.metrics.bytes_received.add(n as u64);

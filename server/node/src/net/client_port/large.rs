@@ -32,6 +32,11 @@ pub(super) fn weight(len: usize, op: i32) -> usize {
 /// Requests that take no more than this never wait, bytes: there are only so many of them under way.
 const SHORT_MAX_BYTES: usize = 32 * 1024;
 
+/// Whether a request of this weight never waits for room.
+pub(super) fn is_short(weight: usize) -> bool {
+    weight <= SHORT_MAX_BYTES
+}
+
 /// Unit in which room is given.
 const UNIT_BYTES: usize = 1024;
 
@@ -58,7 +63,7 @@ impl LongRequests {
     /// Waits for room for a request that takes `weight` bytes; not where that is little. One that takes more than
     /// all the room there is waits until it is alone.
     pub(super) async fn enter(&self, weight: usize, reached: &ByKind<Limit>) -> Option<Room> {
-        if weight <= SHORT_MAX_BYTES {
+        if is_short(weight) {
             return None;
         }
         let units = u32::try_from(weight.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);

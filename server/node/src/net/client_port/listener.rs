@@ -1,6 +1,7 @@
 //! Accepts clients, and holds what all their connections share.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
@@ -11,6 +12,7 @@ use zk_core::ConnId;
 use zk_wire::client::ConnectRequest;
 
 use crate::context::ServerContext;
+use crate::driver::SharedCore;
 use crate::net::client_port::connection::{self, ClientMessage};
 use crate::net::client_port::connection_rate::{ConnectionRate, Wants};
 use crate::net::client_port::ending::Ending;
@@ -31,6 +33,8 @@ pub struct ClientPort {
     pub context: Arc<ServerContext>,
     /// To the core.
     pub to_core: mpsc::Sender<ClientMessage>,
+    /// The core itself, for shared reads.
+    pub core: Arc<SharedCore>,
     /// Room for requests under way.
     pub(super) room: Room,
     /// Large requests under way.
@@ -54,6 +58,7 @@ impl ClientPort {
             door: Door::for_clients(context.metrics.limits.clone()),
             context,
             to_core,
+            core: Arc::default(),
             next: AtomicU64::new(1),
         }
     }
@@ -151,7 +156,8 @@ async fn accept(
     let (port, stranger) = (port.clone(), Arc::new(stranger));
     let place = place.of_stranger(stranger.clone());
     tokio::spawn(async move {
-        let served = connection::serve(&port, stream, address, &speaks, place);
+        // Pinned here, because a future that is moved into another one takes its room in both.
+        let served = pin!(connection::serve(&port, stream, address, &speaks, place));
         match stranger.while_kept(served).await {
             Some(ending) => ending.tell(address),
             None => debug!("client {address}: closed to make room for another connection"),

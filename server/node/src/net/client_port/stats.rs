@@ -39,6 +39,40 @@ pub struct Asked {
     pub traced: Option<Box<Traced>>,
 }
 
+impl Asked {
+    fn by(frame: &[u8], traced: Option<Box<Traced>>) -> Self {
+        let number = |at: usize| Some(i32::from_be_bytes(*frame.get(at..)?.first_chunk()?));
+        Self {
+            operation: number(4).and_then(OpCode::from_wire),
+            xid: i64::from(number(0).unwrap_or(-1)),
+            traced,
+        }
+    }
+}
+
+fn zxid_of(reply: &[u8]) -> Option<i64> {
+    Some(i64::from_be_bytes(*reply.get(4..)?.first_chunk()?))
+}
+
+impl State {
+    fn count(&mut self, asked: &Asked, zxid: i64, latency_ms: u64, now_ms: u64) {
+        let Some(operation) = asked.operation else {
+            return;
+        };
+        self.last = Last {
+            operation: operation.short_name(),
+            cxid: asked.xid,
+            zxid,
+            response_ms: now_ms,
+            latency_ms,
+        };
+        self.count += 1;
+        self.total_ms += latency_ms;
+        self.max_ms = self.max_ms.max(latency_ms);
+        self.min_ms = Some(self.min_ms.map_or(latency_ms, |min| min.min(latency_ms)));
+    }
+}
+
 #[derive(Debug, Clone)]
 struct Last {
     operation: &'static str,
@@ -113,17 +147,14 @@ impl ConnStats {
 
     /// A frame came in, of a request that is traced or not.
     pub fn asked(&self, frame: &[u8], traced: Option<Box<Traced>>) {
-        let number = |at: usize| -> Option<i32> {
-            let bytes = frame.get(at..at + 4)?;
-            Some(i32::from_be_bytes(bytes.try_into().ok()?))
-        };
-        let operation = number(4).and_then(OpCode::from_wire);
-        let xid = number(0).unwrap_or(-1);
-        self.lock().asked.push_back(Asked {
-            operation,
-            xid: i64::from(xid),
-            traced,
-        });
+        self.lock().asked.push_back(Asked::by(frame, traced));
+    }
+
+    /// A request is answered as it comes in.
+    pub fn read(&self, request: &[u8], reply: &[u8], latency_ms: u64, now_ms: u64) {
+        let asked = Asked::by(request, None);
+        let zxid = zxid_of(reply).unwrap_or(-1);
+        self.lock().count(&asked, zxid, latency_ms, now_ms);
     }
 
     /// A reply leaves; `zxid_applied` is this server's, for the replies that carry none.
@@ -142,25 +173,8 @@ impl ConnStats {
         if is_connect && let Ok(answer) = ConnectResponse::decode(frame.clone()) {
             state.session = Some((answer.session.0, answer.timeout_ms));
         }
-        let Some(operation) = asked.operation else {
-            return Some(asked);
-        };
-        let in_frame = frame.get(4..12).and_then(|b| b.try_into().ok());
-        let zxid = match in_frame.map(i64::from_be_bytes) {
-            Some(zxid) if !is_connect => zxid,
-            _ => zxid_applied,
-        };
-        state.last = Last {
-            operation: operation.short_name(),
-            cxid: asked.xid,
-            zxid,
-            response_ms: now_ms,
-            latency_ms,
-        };
-        state.count += 1;
-        state.total_ms += latency_ms;
-        state.max_ms = state.max_ms.max(latency_ms);
-        state.min_ms = Some(state.min_ms.map_or(latency_ms, |min| min.min(latency_ms)));
+        let zxid = zxid_of(frame).filter(|_| !is_connect);
+        state.count(&asked, zxid.unwrap_or(zxid_applied), latency_ms, now_ms);
         Some(asked)
     }
 

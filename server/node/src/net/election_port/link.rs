@@ -22,7 +22,7 @@ pub(super) fn spawn(port: &Arc<ElectionPort>, peer_link: &Arc<PeerLink>, stream:
     let (task_port, peer_link) = (port.clone(), peer_link.clone());
     port.runtime.spawn(async move {
         let port = task_port;
-        let (reader, writer) = stream.into_split();
+        let (reader, writer, _) = stream.into_split();
         let why = tokio::select! {
             why = read(&port, &peer_link, reader) => why,
             why = write(&peer_link, writer) => why,

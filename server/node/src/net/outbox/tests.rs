@@ -141,3 +141,59 @@ async fn a_stream_is_dropped_when_its_connection_breaks() {
     assert!(outbox.drain_to(&mut near).await.is_err());
     assert_eq!(timeout(DRAIN_MAX, dropped.recv()).await, Ok(None));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bytes_stay_in_order_whichever_thread_writes_them() {
+    const NUMBERS: u32 = 2_000_000;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let near = tokio::net::TcpStream::connect(listener.local_addr().unwrap());
+    let (near, far) = tokio::join!(near, listener.accept());
+    let (near, mut far) = (near.unwrap(), far.unwrap().0);
+    // Small, so that many writes are partial.
+    socket2::SockRef::from(&near)
+        .set_send_buffer_size(64 * 1024)
+        .unwrap();
+    let (mut writer, direct) = PlainWriter::share(near.into_split().1);
+    let outbox = Arc::new(Outbox::new(usize::MAX));
+    outbox.connect(direct);
+    let task = tokio::spawn({
+        let outbox = outbox.clone();
+        async move { outbox.drain_to(&mut writer).await }
+    });
+    let pushing = spawn_blocking(move || {
+        let next = Mutex::new(0..NUMBERS);
+        std::thread::scope(|scope| {
+            for burst in [1, 50, 3000] {
+                let (next, outbox) = (&next, &outbox);
+                scope.spawn(move || {
+                    loop {
+                        let mut next = next.lock().unwrap();
+                        let numbers = next.by_ref().take(burst);
+                        let bytes: Vec<u8> = numbers.flat_map(u32::to_be_bytes).collect();
+                        if bytes.is_empty() {
+                            return;
+                        }
+                        let pushed = outbox.push(bytes.into()).unwrap();
+                        drop(next);
+                        if pushed == Pushed::First {
+                            outbox.write_here();
+                        }
+                    }
+                });
+            }
+        });
+        outbox
+    });
+
+    let expected: Vec<u8> = (0..NUMBERS).flat_map(u32::to_be_bytes).collect();
+    let mut read = vec![0; expected.len()];
+    // Before the queue is finished, which would make up for a lost wake-up.
+    let reading = tokio::io::AsyncReadExt::read_exact(&mut far, &mut read);
+    timeout(Duration::from_secs(60), reading)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(read == expected);
+    pushing.await.unwrap().finish("done");
+    assert_eq!(task.await.unwrap().unwrap(), "done");
+}

@@ -21,7 +21,7 @@ use crate::config::BindAddress;
 use crate::net::door::Door;
 use crate::net::listen::{between_servers, listen};
 use crate::net::messages::PeerMessage;
-use crate::net::outbox::Outbox;
+use crate::net::outbox::{Direct, Outbox};
 use crate::net::peer_auth::PeerAuth;
 use crate::net::tls::{PeerReader, PeerSecurity, PeerWriter};
 use crate::observability::metrics::Summary;
@@ -192,6 +192,7 @@ async fn accept_at(
 struct Learner {
     reader: PeerReader,
     writer: PeerWriter,
+    direct: Direct,
     /// What it said.
     first: Packet,
     /// What was read behind that.
@@ -215,7 +216,7 @@ async fn introduce(
             .refused
             .warn(Some(address.ip().to_canonical()), line);
     })?;
-    let (mut reader, writer) = stream.into_split();
+    let (mut reader, writer, direct) = stream.into_split();
     let mut buf = BytesMut::new();
     let first = next_packet(&mut reader, &mut buf, From::Learner, INTRODUCTION_LEN_MAX);
     let first = timeout(INTRODUCTION_MAX, first)
@@ -227,6 +228,7 @@ async fn introduce(
     Ok(Learner {
         reader,
         writer,
+        direct,
         first,
         buf,
     })
@@ -241,10 +243,12 @@ async fn serve(
     let Learner {
         mut reader,
         mut writer,
+        direct,
         first,
         mut buf,
     } = learner;
     let outbox = Arc::new(Outbox::new(LINK_QUEUE_MAX_BYTES));
+    outbox.connect(direct);
     let read = async {
         let accepted = PeerMessage::LinkAccepted {
             link,

@@ -119,7 +119,8 @@ impl LearnerSide {
             Ok(Err(why)) => return why,
             Err(_) => return "no connection to the leader in time".into(),
         };
-        let (mut reader, mut writer) = stream.into_split();
+        let (mut reader, mut writer, direct) = stream.into_split();
+        outbox.connect(direct);
         let read = async {
             let end = self.read(dial.link, &mut reader).await;
             end.err().unwrap_or_default()

@@ -22,6 +22,7 @@ use super::accept::TlsAcceptor;
 use super::context::Contexts;
 use super::verifier::REFUSED;
 use super::{hosts, refusal};
+use crate::net::outbox::{Direct, PlainWriter};
 
 /// A peer that is silent in the middle of a handshake is worth no longer than this.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
@@ -172,16 +173,21 @@ impl PeerStream {
 
     /// Both directions, to be served at the same time.
     #[must_use]
-    pub fn into_split(self) -> (PeerReader, PeerWriter) {
+    pub fn into_split(self) -> (PeerReader, PeerWriter, Direct) {
         let unread = std::io::Cursor::new(self.unread.freeze());
         match self.socket {
             PeerSocket::Plain(stream) => {
                 let (reader, writer) = stream.into_split();
-                (Box::new(unread.chain(reader)), Box::new(writer))
+                let (writer, direct) = PlainWriter::share(writer);
+                (Box::new(unread.chain(reader)), Box::new(writer), direct)
             }
             PeerSocket::Tls(stream) => {
                 let (reader, writer) = tokio::io::split(*stream);
-                (Box::new(unread.chain(reader)), Box::new(writer))
+                (
+                    Box::new(unread.chain(reader)),
+                    Box::new(writer),
+                    Direct::default(),
+                )
             }
         }
     }

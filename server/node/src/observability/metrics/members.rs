@@ -36,6 +36,10 @@ pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
             context.settings.limits.outstanding_max as u64,
         ),
         Sample::Seconds("zk_leaderless_seconds_total", m.leaderless.total_ms(now_ms)),
+        Sample::Seconds(
+            "zk_core_busy_seconds_total",
+            m.core_busy_ns.value() / 1_000_000,
+        ),
     ];
     out.extend(disks(m));
     out.extend(certificates(m));

@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use zk_core::PeerEvent;
 use zk_core::db::QuotaTotals;
 
+use super::values::Totals;
 use super::{ByKind, Counter, Limit, Summary};
 
 /// Namespaces that are distinguished. There may be more of them; those that come then are not counted, so that
@@ -131,6 +132,13 @@ impl Namespaces {
             reached.count(Limit::MetricLabels);
         }
         true
+    }
+
+    /// Counts shared reads.
+    pub(super) fn add_reads(&self, namespace: &Arc<str>, bytes: &Totals, reached: &ByKind<Limit>) {
+        if !self.read.with(namespace, |summary| summary.add(bytes)) {
+            reached.count(Limit::MetricLabels);
+        }
     }
 
     /// What the quotas come to now.

@@ -72,6 +72,7 @@ pub(super) const OWN: &[Own] = &[
     own(Counter, "zk_elections_total", &["cause"], "", "Elections and leadership transfers in which this member took part, by cause: start, leader_lost, quorum_lost, hand_over (leadership transfer), roll_over (new epoch because the zxids ran out), reconfig"),
     own(Histogram, "zk_election_duration_seconds", &[], "seconds", "Time that this member looked for a leader, for each election"),
     own(Counter, "zk_leaderless_seconds_total", &[], "seconds", "Time that this member was without a leader; it grows during an election"),
+    own(Counter, "zk_core_busy_seconds_total", &[], "seconds", "Time spent on requests that only one thread at a time can handle; near one second per second, more processors do not help"),
     own(Counter, "zk_hand_overs_total", &[], "", "Leadership transfers from this member to another"),
     own(Counter, "zk_hand_overs_failed_total", &[], "", "Leadership transfers from this member that failed"),
     own(Counter, "zk_held_connections_total", &[], "", "Client connections that were suspended during a leader change and resumed"),

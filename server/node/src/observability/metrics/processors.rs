@@ -1,7 +1,7 @@
 //! What Apache measures of its request processors, as far as the same happens here.
 //!
 //! Source: `ServerMetrics` of Apache ZooKeeper 3.9 and who calls it: `PrepRequestProcessor`, `SyncRequestProcessor`,
-//! `CommitProcessor`. Here one thread, the core's, does what Apache's first and last of them do, and another one
+//! `CommitProcessor`. Here the core does what Apache's first and last of them do, and the storage thread
 //! writes the log.
 
 use super::samples::{Detail, Sample};

@@ -49,16 +49,19 @@ fn floor(bucket: u64) -> u64 {
 }
 
 impl Quantiles {
-    pub(super) fn observe(&self, value: u64) {
+    pub(super) fn observe(&self, value: u64, times: u64) {
         let at = usize::try_from(bucket(value)).unwrap_or(LEN - 1);
         if let Some(count) = self.0.get(at) {
-            count.fetch_add(1, Relaxed);
+            count.fetch_add(times, Relaxed);
         }
     }
 
+    pub(super) fn count(&self) -> u64 {
+        self.0.iter().map(|n| n.load(Relaxed)).sum()
+    }
+
     pub(super) fn at(&self, per_mille: u64) -> u64 {
-        let total: u64 = self.0.iter().map(|n| n.load(Relaxed)).sum();
-        let wanted = total.saturating_mul(per_mille).div_ceil(1000).max(1);
+        let wanted = self.count().saturating_mul(per_mille).div_ceil(1000).max(1);
         let mut seen = 0;
         for (at, count) in (0..).zip(&self.0) {
             seen += count.load(Relaxed);
@@ -97,7 +100,7 @@ mod tests {
         let quantiles = Quantiles::default();
         assert_eq!(quantiles.at(500), 0);
         for value in 1..=100 {
-            quantiles.observe(value % 10);
+            quantiles.observe(value % 10, 1);
         }
         assert_eq!((quantiles.at(500), quantiles.at(999)), (4, 9));
         quantiles.reset();

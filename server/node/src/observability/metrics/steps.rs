@@ -1,4 +1,4 @@
-//! Measures the thread of the core: its steps, one for each thing that comes in, and its turns of several steps.
+//! Measures the core: its steps, one for each thing that comes in, and its turns of several steps.
 
 mod lines;
 
@@ -58,7 +58,7 @@ struct Logged {
     proposed_ms: Option<i64>,
 }
 
-/// What is remembered for it, by the thread of the core.
+/// What is remembered for it, under the lock of the core.
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
     lines: Lines,

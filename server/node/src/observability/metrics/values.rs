@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::quantiles::Quantiles;
+use crate::clock::ms;
 
 /// A count that only grows.
 #[derive(Debug, Default)]
@@ -81,7 +82,9 @@ impl Sizes {
     pub fn observe(&self, size: u64) {
         let shifted = size.saturating_add(1);
         self.last.store(shifted, Relaxed);
-        self.max.fetch_max(shifted, Relaxed);
+        if shifted > self.max.load(Relaxed) {
+            self.max.fetch_max(shifted, Relaxed);
+        }
         let min = self.min.load(Relaxed);
         if min == 0 || shifted < min {
             self.min.store(shifted, Relaxed);
@@ -120,10 +123,44 @@ impl Gauge {
     }
 }
 
+/// What one thread has observed, before it is added to a [`Summary`].
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Totals {
+    pub(super) count: u64,
+    pub(super) sum: u64,
+    pub(super) min: u64,
+    pub(super) max: u64,
+    pub(super) last: u64,
+}
+
+impl Totals {
+    /// One value, `count` times.
+    pub(super) fn of(value: u64, count: u64) -> Self {
+        Self {
+            count,
+            sum: value * count,
+            min: value,
+            max: value,
+            last: value,
+        }
+    }
+
+    pub(super) fn observe(&mut self, value: u64) {
+        self.min = if self.count == 0 {
+            value
+        } else {
+            self.min.min(value)
+        };
+        self.max = self.max.max(value);
+        self.count += 1;
+        self.sum += value;
+        self.last = value;
+    }
+}
+
 /// Number, sum and extremes of what was observed.
 #[derive(Debug)]
 pub struct Summary {
-    count: AtomicU64,
     sum: AtomicU64,
     min: AtomicU64,
     max: AtomicU64,
@@ -133,7 +170,6 @@ pub struct Summary {
 impl Default for Summary {
     fn default() -> Self {
         Self {
-            count: AtomicU64::new(0),
             sum: AtomicU64::new(0),
             min: AtomicU64::new(u64::MAX),
             max: AtomicU64::new(0),
@@ -145,11 +181,29 @@ impl Default for Summary {
 impl Summary {
     /// Observes a value.
     pub fn observe(&self, value: u64) {
-        self.count.fetch_add(1, Relaxed);
-        self.sum.fetch_add(value, Relaxed);
-        self.min.fetch_min(value, Relaxed);
-        self.max.fetch_max(value, Relaxed);
-        self.quantiles.observe(value);
+        self.note(value, value, value);
+        self.quantiles.observe(value, 1);
+    }
+
+    /// Observes many values; for the quantiles, all are their mean.
+    pub(super) fn add(&self, totals: &Totals) {
+        if let Some(mean) = totals.sum.checked_div(totals.count) {
+            self.note(totals.sum, totals.min, totals.max);
+            self.quantiles.observe(mean, totals.count);
+        }
+    }
+
+    /// Most values are 0 ms and no extreme, and reading an atomic is much cheaper than changing it.
+    fn note(&self, sum: u64, min: u64, max: u64) {
+        if sum > 0 {
+            self.sum.fetch_add(sum, Relaxed);
+        }
+        if min < self.min.load(Relaxed) {
+            self.min.fetch_min(min, Relaxed);
+        }
+        if max > self.max.load(Relaxed) {
+            self.max.fetch_max(max, Relaxed);
+        }
     }
 
     /// The value below which `per_mille` of a thousand are, about; 0 before the first.
@@ -160,7 +214,6 @@ impl Summary {
 
     /// Begins again.
     pub fn reset(&self) {
-        self.count.store(0, Relaxed);
         self.sum.store(0, Relaxed);
         self.min.store(u64::MAX, Relaxed);
         self.max.store(0, Relaxed);
@@ -169,13 +222,13 @@ impl Summary {
 
     /// Observes a duration, in ms.
     pub fn observe_ms(&self, took: Duration) {
-        self.observe(u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
+        self.observe(ms(took));
     }
 
     /// How many were observed.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.count.load(Relaxed)
+        self.quantiles.count()
     }
 
     /// Their sum.

@@ -1,8 +1,9 @@
 //! Requests that the core took and has not answered: one line for each connection, as the core has them.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use zk_core::{ClientFrame, ConnId};
 use zk_wire::client::OpCode;
 

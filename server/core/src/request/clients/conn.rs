@@ -100,7 +100,7 @@ pub(crate) struct Submission {
     pub(crate) conn: ConnId,
     pub(crate) session: SessionId,
     pub(crate) xid: Xid,
-    pub(crate) auth: Vec<Id>,
+    pub(crate) auth: Arc<[Id]>,
     pub(crate) what: Submitted,
 }
 

@@ -8,6 +8,9 @@
 
 use crate::time::Mono;
 
+/// A frame is recent for this part of the timeout.
+const RECENT_PER_TIMEOUT: u64 = 20;
+
 /// What the frames of a connection tell about that.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
@@ -28,6 +31,13 @@ impl Presence {
     pub(super) fn lasts(&self, now: Mono, timeout_ms: i32) -> bool {
         let is_heard = |at| !is_break(at, now, timeout_ms);
         !self.was_away && self.heard.is_some_and(is_heard)
+    }
+
+    /// Whether a frame at `now` may go unnoted. That makes the next silence look longer, by so little that a client's
+    /// pings still come in time.
+    pub(super) fn is_recent(&self, now: Mono, timeout_ms: i32) -> bool {
+        let recent_ms = u64::try_from(timeout_ms).unwrap_or(0) / RECENT_PER_TIMEOUT;
+        self.heard.is_some_and(|at| now <= at.plus(recent_ms))
     }
 
     /// What was before does not matter any more.

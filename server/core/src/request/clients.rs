@@ -16,6 +16,7 @@ mod limits;
 mod mistakes;
 mod presence;
 mod reply;
+mod shared;
 mod traffic;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -130,7 +130,7 @@ impl Clients {
             conn: id,
             session: conn.session,
             xid,
-            auth: conn.identities.to_vec(),
+            auth: Arc::clone(&conn.identities),
             what,
         });
         self.drain(db, id, out);

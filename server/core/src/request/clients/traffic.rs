@@ -20,6 +20,25 @@ fn len_of_names(names: &[String]) -> u64 {
     names.iter().map(|name| len(name.len())).sum()
 }
 
+fn len_of_data(data: Option<&[u8]>) -> u64 {
+    len(data.unwrap_or_default().len())
+}
+
+fn with_path_and_stat(path: &str, content: u64) -> u64 {
+    len(path.len()) + STAT_BYTES + content
+}
+
+/// What the successful read of one node counts.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no content")]
+pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
+    let content = match response {
+        Response::Data(data, _) => len_of_data(data.as_deref()),
+        Response::Children(names) | Response::ChildrenStat(names, _) => len_of_names(names),
+        _ => 0,
+    };
+    with_path_and_stat(path, content)
+}
+
 impl Clients {
     /// Tells what a transaction wrote: of each change, the lengths of path and data.
     pub(crate) fn wrote(&mut self, changes: &[Change], out: &mut Outputs) {
@@ -48,28 +67,22 @@ impl Clients {
     /// Tells what was read: the lengths of path, Stat, and data or the children's names.
     pub(super) fn has_read(&mut self, request: &Request, response: &Response, out: &mut Outputs) {
         match (request, response) {
-            (Request::Exists { path, .. }, Response::Stat(_)) => self.has_read_one(path, 0, out),
-            (Request::GetData { path, .. }, Response::Data(data, _)) => {
-                let data = data.as_ref().map_or(0, |data| len(data.len()));
-                self.has_read_one(path, data, out);
-            }
             (
-                Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. },
-                Response::Children(names) | Response::ChildrenStat(names, _),
-            ) => self.has_read_one(path, len_of_names(names), out),
+                Request::Exists { path, .. }
+                | Request::GetData { path, .. }
+                | Request::GetChildren { path, .. }
+                | Request::GetChildren2 { path, .. },
+                _,
+            ) => self.has_read_one(path, read_bytes(path, response), out),
             (Request::MultiRead(ops), Response::MultiRead(results)) => {
                 for (op, result) in ops.iter().zip(results) {
                     let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
-                    match result {
-                        ReadResult::Data(data, _) => {
-                            let data = data.as_ref().map_or(0, |data| len(data.len()));
-                            self.has_read_one(path, data, out);
-                        }
-                        ReadResult::Children(names) => {
-                            self.has_read_one(path, len_of_names(names), out);
-                        }
-                        ReadResult::Error(_) => {}
-                    }
+                    let content = match result {
+                        ReadResult::Data(data, _) => len_of_data(data.as_deref()),
+                        ReadResult::Children(names) => len_of_names(names),
+                        ReadResult::Error(_) => continue,
+                    };
+                    self.has_read_one(path, with_path_and_stat(path, content), out);
                 }
             }
             _ => {}
@@ -78,7 +91,6 @@ impl Clients {
 
     fn has_read_one(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
         if let Some(namespace) = self.namespaces.of(path) {
-            let bytes = len(path.len()) + STAT_BYTES + bytes;
             out.push(Output::Event(PeerEvent::Read { namespace, bytes }));
         }
     }

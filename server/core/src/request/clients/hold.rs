@@ -380,7 +380,7 @@ fn again(id: ConnId, conn: &Conn, waiting: &Waiting) -> Option<Submission> {
         conn: id,
         session: conn.session,
         xid,
-        auth: identities.to_vec(),
+        auth: identities.clone(),
         what,
     })
 }

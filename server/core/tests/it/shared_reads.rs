@@ -1,0 +1,140 @@
+//! Reads that many threads may answer at once: when they may, and that the answer is the usual one.
+
+use zk_core::{ClientFrame, ConnId, Input, LinkId, Mono, Now, Output, Outputs, PeerEvent};
+use zk_wire::Xid;
+use zk_wire::client::Request;
+use zk_wire::quorum::Packet;
+
+use crate::asks::{THREE, create, exists};
+use crate::scripted::{Scripted, Setup, TICK_MS, info};
+
+fn frame(request: &Request) -> ClientFrame {
+    ClientFrame::decode(request.encode_with_header(Xid(9)), 1 << 20).unwrap()
+}
+
+/// A leader with one client, which has created `/a`.
+fn leader() -> (Scripted, Vec<LinkId>, ConnId) {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[info(1), info(2)]);
+    let conn = s.client();
+    s.ack(&links);
+    s.asks(conn, 1, create("/a", 0));
+    s.ack(&links);
+    (s, links, conn)
+}
+
+fn is_shared(s: &Scripted, conn: ConnId, request: &Request) -> bool {
+    let now = Mono::from_ms(s.now_ms);
+    s.peer.read_shared(now, conn, &frame(request)).is_some()
+}
+
+#[test]
+fn a_shared_read_has_the_usual_reply_and_traffic() {
+    let (mut s, _, conn) = leader();
+    let now = Now {
+        mono: Mono::from_ms(s.now_ms),
+        wall_ms: 0,
+    };
+    for path in [
+        "/",
+        "/a",
+        "/zookeeper",
+        "/zookeeper/config",
+        "/absent",
+        "no path",
+    ] {
+        let (path, watch) = (|| path.to_owned(), false);
+        for request in [
+            Request::Exists {
+                path: path(),
+                watch,
+            },
+            Request::GetData {
+                path: path(),
+                watch,
+            },
+            Request::GetChildren {
+                path: path(),
+                watch,
+            },
+            Request::GetChildren2 {
+                path: path(),
+                watch,
+            },
+        ] {
+            let asked = frame(&request);
+            let shared = s.peer.read_shared(now.mono, conn, &asked).unwrap();
+            let mut out = Outputs::new();
+            let frame = asked.clone();
+            s.peer
+                .handle(now, Input::ClientFrame { conn, frame }, &mut out);
+
+            let Some(Output::ToClient { frame, .. }) = out.pop() else {
+                panic!("no reply to {request:?}");
+            };
+            assert_eq!(shared.reply, frame, "{request:?}");
+            let traffic = match &out[..] {
+                [Output::Event(PeerEvent::Read { namespace, bytes })] => {
+                    Some((&**namespace, *bytes))
+                }
+                [] => None,
+                more => panic!("{more:?}"),
+            };
+            assert_eq!(shared.traffic, traffic, "{request:?}");
+        }
+    }
+}
+
+#[test]
+fn watches_writes_and_reads_behind_a_write_are_not_shared() {
+    let (mut s, links, conn) = leader();
+    assert!(!is_shared(&s, conn, &exists("/a", true)));
+    assert!(!is_shared(&s, conn, &create("/b", 0)));
+    assert!(!is_shared(&s, ConnId(77), &exists("/a", false)));
+
+    s.asks(conn, 2, create("/b", 0));
+    assert!(!is_shared(&s, conn, &exists("/a", false)));
+    s.ack(&links);
+    assert!(is_shared(&s, conn, &exists("/a", false)));
+}
+
+#[test]
+fn a_read_that_moves_the_deadline_of_its_session_is_not_shared() {
+    let (mut s, _, conn) = leader();
+    s.run(TICK_MS - 1 - s.now_ms % TICK_MS);
+    s.asks(conn, 2, exists("/a", false));
+    assert!(is_shared(&s, conn, &exists("/a", false)));
+    s.run(1);
+    assert!(!is_shared(&s, conn, &exists("/a", false)));
+    s.asks(conn, 3, exists("/a", false));
+    assert!(is_shared(&s, conn, &exists("/a", false)));
+}
+
+#[test]
+fn nothing_is_shared_after_a_close_a_move_or_the_loss_of_the_quorum() {
+    let ends: [fn(&mut Scripted, &[LinkId], ConnId); 3] = [
+        |s, _, conn| s.asks(conn, 2, Request::CloseSession),
+        |s, links, _| {
+            let (session, timeout_ms) = s.peer.database().sessions().next().unwrap();
+            s.hears(
+                links[0],
+                Packet::Revalidate {
+                    session,
+                    timeout_ms,
+                },
+            );
+        },
+        |s, links, conn| {
+            links.iter().for_each(|link| s.breaks(*link));
+            s.run(TICK_MS);
+            assert!(!s.peer.status().serving);
+            s.asks(conn, 2, Request::Ping);
+        },
+    ];
+    for (case, end) in ends.into_iter().enumerate() {
+        let (mut s, links, conn) = leader();
+        assert!(is_shared(&s, conn, &exists("/a", false)));
+        end(&mut s, &links, conn);
+        assert!(!is_shared(&s, conn, &exists("/a", false)), "case {case}");
+    }
+}

@@ -1,0 +1,281 @@
+//! A turn of the core: its inputs, what they lead to, and the status that is published afterwards.
+
+use std::sync::Arc;
+
+use zk_core::{Input, Mono, Outputs, Peer};
+use zk_wire::election::ServerState;
+
+use super::query::Query;
+use super::router::Router;
+use super::touched::Touched;
+use crate::clock::Clock;
+use crate::context::{Published, ServerContext};
+use crate::disk::{DiskQueue, DiskReport};
+use crate::net::client_port::ClientMessage;
+use crate::net::messages::PeerMessage;
+use crate::net::nonce;
+
+/// The picture of the member is renewed this often while there is work and nobody asks for it, ms.
+const PUBLISH_BUSY_MS: u64 = 20;
+
+/// And this often at least, ms: its age tells `/livez` that the loop turns.
+const PUBLISH_IDLE_MS: u64 = 1000;
+
+/// The core, and what only the thread of a turn may touch.
+#[derive(Debug)]
+pub(super) struct Core {
+    peer: Peer,
+    router: Router,
+    context: Arc<ServerContext>,
+    disk: Arc<DiskQueue>,
+    out: Outputs,
+    role: (ServerState, Mono),
+    served_at_ms: Option<u64>,
+    published_at: Mono,
+    /// When the quotas were added up last.
+    quotas_at: Mono,
+    stale: bool,
+    /// When the timer of the driver ends.
+    alarm: Mono,
+}
+
+impl Core {
+    pub(super) fn new(
+        peer: Peer,
+        router: Router,
+        context: Arc<ServerContext>,
+        disk: Arc<DiskQueue>,
+    ) -> Self {
+        let now = context.clock.now().mono;
+        Self {
+            role: (peer.status().state, now),
+            peer,
+            router,
+            context,
+            disk,
+            out: Outputs::new(),
+            served_at_ms: None,
+            published_at: now,
+            quotas_at: now,
+            stale: true,
+            alarm: now,
+        }
+    }
+
+    pub(super) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    pub(super) fn start(&mut self) {
+        self.peer.start(self.context.clock.now(), &mut self.out);
+        self.router.carry_out(&mut self.out);
+    }
+
+    pub(super) fn disk_reports(&mut self) {
+        while let Some(report) = self.disk.next_report() {
+            self.disk_report(report);
+        }
+    }
+
+    pub(super) fn peer_messages(&mut self, messages: &mut Vec<PeerMessage>) {
+        for message in messages.drain(..) {
+            self.peer_message(message);
+        }
+    }
+
+    pub(super) fn client_messages(&mut self, messages: &mut Vec<ClientMessage>) {
+        if !messages.is_empty() {
+            self.router
+                .flow
+                .waiting(&self.context.metrics, messages.len() as u64);
+        }
+        for message in messages.drain(..) {
+            self.client_message(message);
+        }
+    }
+
+    pub(super) fn query(&mut self, query: Query) {
+        match query {
+            Query::Ask(question) => question(&self.peer),
+            Query::Do(input) => self.handle(input),
+            Query::Publish(reply) => {
+                self.publish(self.context.clock.now().mono);
+                // Whoever asked may have gone.
+                reply.send(()).unwrap_or_default();
+            }
+        }
+    }
+
+    /// Handles `inputs`, and the time if that is due. Returns the sockets that have to be written to.
+    pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
+        let began = self.context.clock.elapsed();
+        inputs(self);
+        let now = Mono::from_ms(self.context.clock.elapsed_ms());
+        if self.peer.deadline().is_some_and(|at| at <= now) {
+            self.handle(Input::Tick);
+        }
+        while let Some(input) = self.router.next_feedback() {
+            self.handle(input);
+        }
+        if now >= self.publish_at() {
+            self.publish(now);
+        }
+        let took = self.context.clock.elapsed().saturating_sub(began);
+        let took_ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        self.context.metrics.core_busy_ns.add(took_ns);
+        self.router.end_turn()
+    }
+
+    /// When the timer of the driver has to end; `None`: it may stay. It is rarely set: an early end costs one empty
+    /// turn.
+    pub(super) fn set_alarm(&mut self) -> Option<Mono> {
+        let is_over = self.alarm.as_ms() <= self.context.clock.elapsed_ms();
+        (is_over || !self.alarm_is_in_time()).then(|| {
+            self.alarm = self.wake_at();
+            self.alarm
+        })
+    }
+
+    pub(super) fn alarm_is_in_time(&self) -> bool {
+        self.alarm <= self.wake_at()
+    }
+
+    fn wake_at(&self) -> Mono {
+        let publish = self.publish_at();
+        self.peer
+            .deadline()
+            .map_or(publish, |deadline| deadline.min(publish))
+    }
+
+    fn handle(&mut self, input: Input) {
+        let clock = self.context.clock;
+        let began = clock.elapsed();
+        self.peer.handle(Clock::now_at(began), input, &mut self.out);
+        let decided = clock.elapsed();
+        self.router.carry_out(&mut self.out);
+        self.router
+            .flow
+            .step(&self.context.metrics, [began, decided]);
+        self.stale = true;
+    }
+
+    fn disk_report(&mut self, report: DiskReport) {
+        match report {
+            DiskReport::Done(through) => {
+                self.router.note_durable(through);
+                self.handle(Input::DiskDone { through });
+            }
+            DiskReport::LogRead(seq, link, found) => {
+                self.handle(Input::LogRead { seq, link, found });
+            }
+            DiskReport::Truncated(seq, recovery) => self.handle(Input::Truncated { seq, recovery }),
+            DiskReport::TruncateImpossible(seq) => self.handle(Input::TruncateImpossible { seq }),
+        }
+    }
+
+    fn peer_message(&mut self, message: PeerMessage) {
+        match message {
+            PeerMessage::LinkAccepted { link, outbox } => {
+                self.router.link_opened(link, outbox);
+                self.handle(Input::LearnerConnected { link });
+            }
+            PeerMessage::Input(input) => {
+                let wanted = match &input {
+                    Input::LinkClosed { link } => self.router.link_closed(*link),
+                    Input::LearnerPacket { link, .. }
+                    | Input::LeaderConnected { link }
+                    | Input::LeaderPacket { link, .. }
+                    | Input::LinkBytes { link }
+                    | Input::LeaderSnapshot { link, .. } => self.router.has_link(*link),
+                    Input::Tick
+                    | Input::DiskDone { .. }
+                    | Input::Truncated { .. }
+                    | Input::LogRead { .. }
+                    | Input::TruncateImpossible { .. }
+                    | Input::Notification { .. }
+                    | Input::LearnerConnected { .. }
+                    | Input::Transfer { .. }
+                    | Input::Leave
+                    | Input::Form
+                    | Input::Credentials(_)
+                    | Input::ClientConnect { .. }
+                    | Input::ClientFrame { .. }
+                    | Input::ClientClosed { .. } => true,
+                };
+                if wanted {
+                    self.router.note_peer(&input);
+                    self.handle(input);
+                }
+            }
+        }
+    }
+
+    fn client_message(&mut self, message: ClientMessage) {
+        match message {
+            ClientMessage::Connect {
+                conn,
+                client,
+                request,
+            } => {
+                let ip = client.address.ip().to_string();
+                let identities = client.identities.clone();
+                self.router.client_opened(conn, client);
+                self.handle(Input::ClientConnect {
+                    conn,
+                    ip,
+                    identities,
+                    nonce: nonce::fresh(),
+                    request,
+                });
+            }
+            ClientMessage::Frame { conn, frame, sent } => {
+                if self.router.has_client(conn) {
+                    let metrics = &self.context.metrics;
+                    self.router.flow.request(metrics, conn, &frame, sent);
+                    self.handle(Input::ClientFrame { conn, frame });
+                }
+            }
+            ClientMessage::Closed { conn } => {
+                if self.router.client_closed(conn) {
+                    self.context.metrics.connection_drop.inc();
+                    self.handle(Input::ClientClosed { conn });
+                }
+            }
+        }
+    }
+
+    fn publish_at(&self) -> Mono {
+        let pause_ms = if self.stale {
+            PUBLISH_BUSY_MS
+        } else {
+            PUBLISH_IDLE_MS
+        };
+        self.published_at.plus(pause_ms)
+    }
+
+    fn publish(&mut self, now: Mono) {
+        self.context.metrics.collect_reads();
+        let status = self.peer.status();
+        if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
+            let quotas = self.peer.quota_report();
+            self.context.metrics.namespaces.put_quotas(quotas);
+            self.quotas_at = now;
+        }
+        if status.state != self.role.0 {
+            self.role = (status.state, now);
+        }
+        if status.serving {
+            self.served_at_ms = Some(now.as_ms());
+        }
+        let role_ms = u64::try_from(now.since(self.role.1).as_millis()).unwrap_or(u64::MAX);
+        let served_at_ms = self.served_at_ms;
+        self.context.publish(Published {
+            status,
+            at_ms: now.as_ms(),
+            role_ms,
+            served_at_ms,
+        });
+        self.published_at = now;
+        self.stale = false;
+    }
+}
