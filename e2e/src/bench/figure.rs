@@ -51,6 +51,8 @@ figures! {
     LastReported = "last_told_ms", "all told ms", 2;
     /// Processor time of the servers per request, us.
     ServerTime = "server_us_per_request", "server us/request", 1;
+    /// The time in which the cores of Quorate's servers were locked, as a part of their processor time, percent.
+    Serial = "serial_percent", "serial %", 1;
     /// Processor time of the servers until they serve, s.
     StartTime = "server_cpu_seconds", "server cpu s", 2;
     /// Resident memory of the largest server at the end, MiB.
@@ -61,6 +63,8 @@ figures! {
     NodeMemory = "bytes_per_node", "bytes/node", 0;
     /// What the memory of all servers grew by for each session, KiB.
     SessionMemory = "kib_per_session", "KiB/session", 1;
+    /// Open files and sockets of all servers at the end.
+    OpenFiles = "open_files", "open files", 0;
     /// Snapshots that were made meanwhile.
     Snapshots = "snapshots", "snapshots", 0;
     /// Processor time of the generator per request, us.

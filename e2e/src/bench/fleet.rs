@@ -10,7 +10,7 @@ use super::options::Options;
 use super::space::{Keeper, Space};
 use super::tree::Trees;
 use super::usage;
-use crate::peers::{Ensemble, Kind, Server, Settings};
+use crate::peers::{Ensemble, Kind, Server, Settings, four_letter};
 
 /// Heap of Apache's servers, MiB: that of its start script, which is enough for small trees.
 const HEAP_MIB: u64 = 1_000;
@@ -46,6 +46,8 @@ pub struct Fleet {
 pub struct Usage {
     /// Processor time of all of them.
     pub processor: Duration,
+    /// The time in which the cores were locked; `None` if a server does not say.
+    pub locked: Option<Duration>,
     /// Resident memory of each, bytes.
     pub resident: Vec<u64>,
     /// The most that one ever had, bytes.
@@ -123,11 +125,14 @@ impl Fleet {
     pub fn usage(&mut self) -> Result<Usage> {
         let mut usage = Usage {
             processor: Duration::ZERO,
+            locked: Some(Duration::ZERO),
             resident: Vec::new(),
             peak: 0,
         };
         for server in &mut self.ensemble.servers {
             let id = server.id;
+            let locked = usage.locked.zip(locked_time(server));
+            usage.locked = locked.map(|(sum, own)| sum + own);
             let process = server.process()?;
             let memory = process
                 .memory()
@@ -139,6 +144,17 @@ impl Fleet {
         Ok(usage)
     }
 
+    /// Open files and sockets of all servers.
+    ///
+    /// # Errors
+    /// When one is gone.
+    pub fn open_files(&mut self) -> Result<usize> {
+        let servers = self.ensemble.servers.iter_mut();
+        servers
+            .map(|server| usage::open_files(server.process()?.id()))
+            .sum()
+    }
+
     /// How many snapshots there ever were.
     ///
     /// # Errors
@@ -146,4 +162,10 @@ impl Fleet {
     pub fn snapshots(&self) -> Result<usize> {
         self.keeper.look()
     }
+}
+
+/// Apache's servers have no such metric, and a server that does not serve shows none.
+fn locked_time(server: &Server) -> Option<Duration> {
+    let seconds = four_letter::monitored(server.client_address(), "zk_core_busy_seconds_total");
+    Duration::try_from_secs_f64(seconds.ok()?.parse().ok()?).ok()
 }

@@ -60,7 +60,7 @@ impl Meter {
         let cores = thread::available_parallelism()?.get() as f64;
         let each = |time: Duration| time.as_secs_f64() * 1e6 / record.replies().max(1) as f64;
         let largest = servers.resident.iter().max().copied().unwrap_or_default();
-        Ok(vec![
+        let mut figures = vec![
             (Figure::Rate, record.rate()),
             (Figure::P50, record.quantile(0.5)),
             (Figure::P99, record.quantile(0.99)),
@@ -77,7 +77,12 @@ impl Meter {
                 Figure::Others,
                 others.as_secs_f64() / time.as_secs_f64() / cores * 100.0,
             ),
-        ])
+        ];
+        if let Some((now, before)) = servers.locked.zip(self.servers.locked) {
+            let serial = each(now.saturating_sub(before)) / each(processor);
+            figures.push((Figure::Serial, serial * 100.0));
+        }
+        Ok(figures)
     }
 }
 

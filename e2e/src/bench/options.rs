@@ -40,6 +40,8 @@ pub enum Scenario {
     Idle,
     /// One change that many clients watch.
     Watch,
+    /// Sixty periods of setData at 70 % of the highest rate, each with a leadership transfer.
+    Soak,
 }
 
 impl Scenario {
@@ -71,7 +73,7 @@ pub struct Options {
     /// Turns of each kind of server; what is shown is the median.
     #[arg(long, default_value_t = 2)]
     pub rounds: usize,
-    /// Seconds of each measurement [default: 5, failover: 10, steady: 30].
+    /// Seconds of each measurement [default: 5, failover: 10, steady: 30, a period of soak: 60].
     #[arg(long)]
     pub seconds: Option<u64>,
     /// Numbers of clients [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].

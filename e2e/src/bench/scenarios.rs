@@ -5,6 +5,7 @@ pub mod growth;
 pub mod latency;
 pub mod rates;
 pub mod sessions;
+pub mod soak;
 pub mod start;
 pub mod steady;
 pub mod watch;
@@ -34,6 +35,7 @@ pub fn run(turn: &mut Turn<'_>, scenario: Scenario) -> Result<Vec<Outcome>> {
         Scenario::Failover => failover::run(turn),
         Scenario::Latency => latency::run(turn),
         Scenario::Idle => sessions::run(turn),
+        Scenario::Soak => soak::run(turn),
         Scenario::Watch => watch::run(turn),
     }
 }

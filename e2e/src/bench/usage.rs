@@ -27,6 +27,17 @@ fn process_time(stat: &str) -> Option<Duration> {
     Some(TICK * next()?.checked_add(next()?)?)
 }
 
+/// The open files and sockets of a process.
+///
+/// # Errors
+/// When it is gone.
+pub fn open_files(id: u32) -> Result<usize> {
+    let path = format!("/proc/{id}/fd");
+    Ok(fs::read_dir(&path)
+        .with_context(|| format!("no {path}"))?
+        .count())
+}
+
 /// The processor time of the calling thread.
 ///
 /// # Errors

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::peers::{Server, four_letter};
 
@@ -48,11 +48,5 @@ impl State {
 
 /// A number that `mntr` tells.
 pub(super) fn number(address: SocketAddr, key: &str) -> Result<u64> {
-    let text = four_letter::ask(address, "mntr")?;
-    let value = text.lines().find_map(|line| {
-        let (name, value) = line.split_once('\t')?;
-        (name == key).then_some(value)
-    });
-    let value = value.with_context(|| format!("mntr has no {key}: {text}"))?;
-    Ok(value.trim().parse()?)
+    Ok(four_letter::monitored(address, key)?.parse()?)
 }

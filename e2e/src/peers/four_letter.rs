@@ -28,6 +28,19 @@ pub fn ask(address: SocketAddr, word: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
+/// Returns a value of `mntr`.
+///
+/// # Errors
+/// When the server does not answer, or has no such key.
+pub fn monitored(address: SocketAddr, key: &str) -> Result<String> {
+    let text = ask(address, "mntr")?;
+    let value = text
+        .lines()
+        .find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'));
+    let value = value.with_context(|| format!("mntr has no {key}: {text}"))?;
+    Ok(value.trim().to_owned())
+}
+
 /// Returns the mode that `srvr` tells: `leader`, `follower`, `observer` or `standalone`.
 ///
 /// # Errors
