@@ -179,4 +179,16 @@ twin *args="--requests 1000000": binaries
     {{ target }}/release/quorate-e2e twin {{ args }}
 
 # Run all tests that CI runs.
-test: check unit sim planner monitoring docs interop e2e
+test: check _units-beside-binaries docs _interop-beside-simulations e2e
+
+[parallel]
+_units-beside-binaries: _units (_when-idle "binaries")
+
+_units: unit monitoring
+
+[parallel]
+_interop-beside-simulations: interop (_when-idle "sim planner")
+
+# For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
+_when-idle jobs:
+    nice -n 19 just {{ jobs }} 2>&1 | tac | tac
