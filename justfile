@@ -187,8 +187,10 @@ _units-beside-binaries: _units (_when-idle "binaries")
 _units: unit monitoring
 
 [parallel]
-_interop-beside-simulations: interop (_when-idle "sim planner")
+_interop-beside-simulations: interop (_when-idle "_simulations")
+
+_simulations: sim planner
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
-_when-idle jobs:
-    nice -n 19 just {{ jobs }} 2>&1 | tac | tac
+_when-idle job:
+    nice -n 19 just {{ job }} 2>&1 | tac | tac

@@ -81,7 +81,10 @@ struct Bench<'a> {
 
 type Check = (&'static str, fn(&Bench<'_>) -> Result<String>);
 
-/// Checks of one ensemble: two of them run side by side, on an ensemble each.
+/// So many of [`CHECKS`] run side by side, on an ensemble each.
+const ENSEMBLES: usize = 3;
+
+/// Checks of one ensemble.
 const CHECKS: &[Check] = &[
     (
         "clients work through the Service",
@@ -392,8 +395,7 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     };
     let tally = Tally::default();
     let namespace = choice.namespace.as_str();
-    let second = format!("{namespace}-2");
-    let benches = [namespace, &second].map(|namespace| Bench {
+    let bench_in = |namespace| Bench {
         progress,
         layout,
         zke: Zke {
@@ -401,23 +403,25 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
             namespace,
             name: ENSEMBLE,
         },
-    });
-    let [first, beside] = &benches;
-    let needed = side_by_side.len();
+    };
+    let further = (2..=ENSEMBLES.min(side_by_side.len())).map(|n| format!("{namespace}-{n}"));
+    let further: Vec<String> = further.collect();
+    let first = &bench_in(namespace);
     let queue = Mutex::new(side_by_side);
     thread::scope(|scope| {
-        let other = (needed > 1).then(|| {
-            scope.spawn(|| {
-                work_off(beside, &queue, None, &tally)?;
-                beside.zke.kubectl.run(&["delete", "namespace", &second])
-            })
-        });
-        work_off(first, &queue, None, &tally)?;
-        match other.map(thread::ScopedJoinHandle::join) {
-            Some(Ok(done)) => done.map(drop),
-            Some(Err(_)) => bail!("the checks on the second ensemble panicked"),
-            None => Ok(()),
+        let mut others = Vec::new();
+        for namespace in &further {
+            let (bench, queue, tally) = (bench_in(namespace), &queue, &tally);
+            others.push(scope.spawn(move || {
+                work_off(&bench, queue, None, tally)?;
+                bench.zke.kubectl.run(&["delete", "namespace", namespace])
+            }));
         }
+        work_off(first, &queue, None, &tally)?;
+        others.into_iter().try_for_each(|other| match other.join() {
+            Ok(done) => done.map(drop),
+            Err(_) => bail!("the checks on a further ensemble panicked"),
+        })
     })?;
     let claims = choice.claims.as_deref().map(Claims);
     work_off(first, &Mutex::new(one_at_a_time), claims.as_ref(), &tally)?;
