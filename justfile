@@ -164,7 +164,7 @@ killloop: binaries harness
     {{ e2e }} killloop --servers 1 --kills 200
     {{ e2e }} killloop --servers 3 --kills 100
 
-# Run the mutation tests of gamma.toml, and fail if a mutant survives: just mutants --re zab/history
+# Run the mutation tests of gamma.toml, and fail if a mutant survives: just mutants --re local/history
 mutants *args:
     cargo fetch --locked
     mkdir -p {{ target }}/mutants

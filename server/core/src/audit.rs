@@ -4,12 +4,10 @@
 //! when it is answered, and ephemerals that go with their session by every server.
 
 use bytes::Bytes;
+use zk_wire::SessionId;
 use zk_wire::client::OpCode;
-use zk_wire::{Id, SessionId};
 
-use crate::config::AuthSettings;
 use crate::db::TxnOutcome;
-use crate::request::auth;
 
 /// One entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,27 +50,4 @@ pub struct Asker {
     pub users: String,
     /// Its address, without the port.
     pub ip: String,
-}
-
-impl Asker {
-    /// A client with these identities, of which one is its address; its names are those of `named`.
-    pub(crate) fn new(
-        settings: &AuthSettings,
-        session: SessionId,
-        identities: &[Id],
-        named: &[Id],
-    ) -> Self {
-        let is_address = |id: &&Id| id.scheme.as_deref() == Some("ip");
-        let address = identities.iter().find(is_address);
-        let names = auth::shown(settings, named).into_iter();
-        let names: Vec<String> = names
-            .map(|info| info.user)
-            .filter(|name| !name.trim().is_empty())
-            .collect();
-        Self {
-            session,
-            users: names.join(","),
-            ip: address.and_then(|id| id.id.clone()).unwrap_or_default(),
-        }
-    }
 }

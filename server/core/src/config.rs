@@ -6,7 +6,6 @@ use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
 
 use crate::bugs::Bugs;
-use crate::db::COMMITTED_LOG_LEN;
 
 /// Settings of one member; units are in the names.
 #[derive(Debug, Clone)]
@@ -65,6 +64,9 @@ pub struct PeerConfig {
     /// Known mistakes to make; none outside of the simulator.
     pub bugs: Bugs,
 }
+
+/// The least that can be asked for of applied transactions in memory (`commitLogCount`).
+pub const COMMITTED_LOG_LEN: usize = 500;
 
 /// How much of the committed log is kept in memory: who lacks more gets it from the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

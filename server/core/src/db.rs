@@ -8,6 +8,7 @@
 
 mod acl;
 mod apply;
+mod config_node;
 mod digest;
 mod load;
 mod node;
@@ -28,8 +29,9 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
-pub use recovery::{COMMITTED_LOG_LEN, Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
+pub use recovery::{Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
 
+pub(crate) use config_node::{config_in, config_of, parse_config};
 pub(crate) use digest::node_digest;
 pub(crate) use node::{Node, container_owner, owner_session, ttl_of, ttl_owner};
 pub(crate) use path::{is_valid, parent_of};

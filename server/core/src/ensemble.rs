@@ -7,10 +7,28 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zk_wire::membership::{Membership, Role};
+use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::bugs::Bugs;
+
+/// The configs that a member knows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Configs {
+    /// In force.
+    pub committed: Membership,
+    /// Proposed; newer than the one in force.
+    pub proposed: Option<Membership>,
+}
+
+impl Configs {
+    /// A member of either, as the newer one has it.
+    #[must_use]
+    pub fn server(&self, sid: Sid) -> Option<&ServerSpec> {
+        let newer = self.proposed.as_ref().and_then(|p| p.servers.get(&sid));
+        newer.or_else(|| self.committed.servers.get(&sid))
+    }
+}
 
 /// One configuration, as the protocol needs it.
 #[derive(Debug, Clone)]

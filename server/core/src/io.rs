@@ -5,14 +5,13 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use zk_wire::client::{ConnectRequest, OpCode, Request, RequestHeader};
 use zk_wire::election::Notification;
-use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::quorum::Packet;
 use zk_wire::{DecodeError, Epoch, Id, Sid, Xid, Zxid};
 
 use crate::config::Credentials;
 use crate::db::{Database, Entry, Recent, Recovery};
-pub use crate::request::auth::NONCE_LEN;
-use crate::sasl::Judged;
+use crate::ensemble::Configs;
+use crate::sasl::{Judged, NONCE_LEN};
 use crate::status::{ElectionCause, PeerEvent};
 
 /// A client connection; chosen by the shell, never used twice.
@@ -248,24 +247,6 @@ impl ClientFrame {
 fn holds_writes(body: &Bytes, field_len_max: usize) -> bool {
     let multi = Request::decode(OpCode::Multi, body.clone(), field_len_max);
     matches!(multi, Ok(Some(Request::Multi(ops))) if !ops.is_empty())
-}
-
-/// The configs that a member knows.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Configs {
-    /// In force.
-    pub committed: Membership,
-    /// Proposed; newer than the one in force.
-    pub proposed: Option<Membership>,
-}
-
-impl Configs {
-    /// A member of either, as the newer one has it.
-    #[must_use]
-    pub fn server(&self, sid: Sid) -> Option<&ServerSpec> {
-        let newer = self.proposed.as_ref().and_then(|p| p.servers.get(&sid));
-        newer.or_else(|| self.committed.servers.get(&sid))
-    }
 }
 
 /// A disk operation. They are given in order and must be carried out in order.

@@ -30,6 +30,7 @@ mod election;
 mod ensemble;
 mod heartbeat;
 pub mod io;
+mod local;
 mod namespaces;
 mod peer;
 pub mod report;
@@ -47,10 +48,11 @@ pub use config::{
     ReconfigSettings, Secret, SessionKinds,
 };
 pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotPieces};
+pub use ensemble::Configs;
 pub use io::{
-    ClientFrame, Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, NONCE_LEN, Output,
-    Outputs, SESSION_ENDED,
+    ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, Output, Outputs, SESSION_ENDED,
 };
 pub use peer::{Peer, SharedRead};
+pub use sasl::NONCE_LEN;
 pub use status::{ElectionCause, HoldEnd, PeerEvent, Status};
 pub use time::{Mono, Now};

@@ -8,23 +8,15 @@
 //! When a role ends, connections close, the disk finishes what it has, and only then does the server
 //! vote again: with what it would find after a restart.
 
-pub(crate) mod ballot;
 mod clients;
-pub(crate) mod configs;
-pub(crate) mod disk;
 mod elections;
 mod form;
-pub(crate) mod held;
-pub(crate) mod local;
-mod outvoted;
+mod held;
 mod read_only;
 mod report;
 mod role;
-pub(crate) mod role_change;
+mod role_change;
 mod shared_read;
-mod snapshots;
-mod tail;
-mod worth;
 
 use std::collections::VecDeque;
 
@@ -34,15 +26,15 @@ use zk_wire::election::ServerState;
 use crate::config::PeerConfig;
 use crate::db::{Entry, Recovery};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
+use crate::local::Local;
+use crate::local::ballot::Next;
+use crate::local::role_change::RoleChange;
 use crate::request::clients::NewClient;
 use crate::status::{ElectionCause, PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::leader::{Leading, RoleOver};
 
-use ballot::Next;
-use local::Local;
 use role::Role;
-use role_change::RoleChange;
 pub use shared_read::SharedRead;
 
 /// A member of an ensemble, or a server alone.

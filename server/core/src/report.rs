@@ -14,12 +14,6 @@ use crate::peer::Peer;
 use crate::request::acl::permits;
 use crate::time::Mono;
 
-/// Digests that are remembered (`DataTree.DIGEST_LOG_LIMIT`).
-pub(crate) const DIGESTS_MAX: usize = 1024;
-
-/// A digest is remembered at each zxid that is a multiple of this (`DataTree.DIGEST_LOG_INTERVAL`).
-pub(crate) const DIGEST_INTERVAL: u64 = 128;
-
 /// Paths that a list has, bytes: it is made while nobody is served, and held in memory until it is read.
 const LISTED_BYTES_MAX: usize = 4 << 20;
 

@@ -1,9 +1,11 @@
 //! DIGEST-MD5 for whoever needs it beside clients: servers prove their names to each other with it. And what the
 //! shell makes of tokens of GSSAPI, which need a clock and keys of a file.
 
+mod digest_md5;
+
 use bytes::Bytes;
 
-pub use crate::request::auth::{Client, DigestMd5, NONCE_LEN, NotProven, Service, Step};
+pub use digest_md5::{Client, DigestMd5, NONCE_LEN, NotProven, Service, Step};
 
 /// What became of a client's token that the shell judged.
 #[derive(Debug, Clone, PartialEq, Eq)]

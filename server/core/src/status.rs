@@ -9,7 +9,7 @@ use zk_wire::{Epoch, Round, SessionId, Sid, Zxid};
 
 use crate::audit::Audited;
 use crate::db::HistoryState;
-use crate::io::Configs;
+use crate::ensemble::Configs;
 use crate::time::Mono;
 
 /// Phase of a role (`QuorumPeer.ZabState`).

@@ -20,9 +20,8 @@
 //! both configs until it is committed; COMMITANDACTIVATE (INFORMANDACTIVATE) then says who leads.
 //!
 //! Observers follow the leader or, where `observerMasterPort` is set, any follower
-//! (`learner/master.rs`).
+//! (`learner/observer_master.rs`).
 
-pub(crate) mod history;
 pub(crate) mod leader;
 pub(crate) mod learner;
 mod serve_learners;

@@ -10,10 +10,9 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-use super::Database;
 use super::load::Loading;
+use super::{Database, config_in};
 use crate::config::HistoryLimits;
-use crate::peer::configs::config_in;
 
 /// A transaction together with its encoded form, which is what the log and the peers get.
 #[derive(Debug, Clone)]
@@ -54,9 +53,6 @@ impl Recent {
         size_of::<Self>() + self.raw.len()
     }
 }
-
-/// The least that can be asked for of applied transactions in memory (`commitLogCount`).
-pub const COMMITTED_LOG_LEN: usize = 500;
 
 /// Adds a transaction to the newest ones, and forgets the oldest while they are too many; `bytes` is what they
 /// take. The last one stays whatever its size.

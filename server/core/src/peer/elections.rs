@@ -12,9 +12,9 @@ use crate::zab::leader::Leading;
 use crate::zab::learner::Learner;
 
 use super::Peer;
-use super::ballot::Next;
-use super::local::Local;
 use super::role::Role;
+use crate::local::Local;
+use crate::local::ballot::Next;
 
 impl Peer {
     /// Looks for a leader as soon as everything that was logged is durable.

@@ -11,9 +11,9 @@
 
 use zk_wire::SessionId;
 
-use super::local::Local;
 use super::{Peer, Role};
 use crate::io::{Output, Outputs};
+use crate::local::Local;
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 

@@ -7,33 +7,7 @@
 
 use super::{Peer, Role};
 use crate::io::Outputs;
-use crate::time::{Mono, Now};
-
-/// Ticks for which the old role is kept at most.
-const TICKS_MAX: u64 = 2;
-
-/// The end of the old role.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RoleChange {
-    until: Mono,
-    /// Whether clients are held by now.
-    holds: bool,
-}
-
-impl RoleChange {
-    /// Begins; the new role comes after two ticks at the latest.
-    pub(crate) fn begin(now: Now, tick_ms: u64) -> Self {
-        Self {
-            until: now.mono.plus(TICKS_MAX * tick_ms),
-            holds: false,
-        }
-    }
-
-    /// When the old role ends at the latest.
-    pub(super) fn until(self) -> Mono {
-        self.until
-    }
-}
+use crate::time::Now;
 
 impl Peer {
     /// Holds what clients ask from here on, and ends the old role when nothing is under way.
@@ -50,7 +24,7 @@ impl Peer {
             self.local.role_change = Some(role_change);
             self.suspend_clients(now, out);
         }
-        if role_change.until <= now.mono || !self.local.clients.waits_for_writes() {
+        if role_change.until() <= now.mono || !self.local.clients.waits_for_writes() {
             self.end_role("the members changed", true, now, out);
         }
     }

@@ -4,7 +4,6 @@
 //! Identities accumulate on a connection, go with it, and are never replicated.
 
 mod digest;
-mod digest_md5;
 pub(crate) mod eager;
 
 use std::sync::Arc;
@@ -14,8 +13,6 @@ use zk_wire::client::ClientInfo;
 
 use crate::config::AuthSettings;
 use crate::status::EnsembleName;
-
-pub use digest_md5::{Client, DigestMd5, NONCE_LEN, NotProven, Service, Step};
 
 /// The scheme that passes every check.
 const SUPER: &str = "super";

@@ -36,7 +36,8 @@ use crate::bugs::Bugs;
 use crate::config::{AuthSettings, ClientLimits, HoldSettings, PeerConfig};
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
 use crate::namespaces::Namespaces;
-use crate::request::auth::{self, DigestMd5, NONCE_LEN, Service};
+use crate::request::auth;
+use crate::sasl::{DigestMd5, NONCE_LEN, Service};
 use crate::time::Mono;
 use crate::watch::WatchTable;
 

@@ -28,8 +28,8 @@ use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use crate::heartbeat::Pulse;
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::disk::After;
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::disk::After;
 use crate::status::{ElectionCause, LearnerStatus, Phase};
 use crate::time::{Mono, Now};
 

@@ -8,6 +8,8 @@
 //! Whatever the leader may not send at this point ends the role: the server looks again.
 
 mod handshake;
+mod mistakes;
+mod new_leader;
 mod observer_master;
 mod revalidations;
 mod serving;
@@ -22,8 +24,8 @@ use zk_wire::{Epoch, SessionId, Sid, Zxid};
 use crate::db::{Database, Entry, Recovery};
 use crate::heartbeat::{Awake, Pulse};
 use crate::io::{ConnId, LinkId, Output, Outputs};
-use crate::peer::disk::After;
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::disk::After;
 use crate::status::Phase;
 use crate::time::{Mono, Now};
 use crate::zab::leader::RoleOver;

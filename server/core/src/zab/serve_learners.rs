@@ -4,7 +4,7 @@ use zk_wire::Sid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
 use crate::db::Entry;
-use crate::peer::local::Local;
+use crate::local::Local;
 
 /// Whether a learner that introduces itself can be served; else why not.
 pub(super) fn check_info(info: &LearnerInfo, local: &Local) -> Result<(), String> {

@@ -4,10 +4,10 @@
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
-use super::history::SyncPlan;
 use crate::db::Entry;
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::history::SyncPlan;
 use crate::status::{PeerEvent, SyncKind, Synchronization};
 
 /// The committed history for one learner.

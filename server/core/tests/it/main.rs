@@ -16,6 +16,7 @@ mod held;
 mod identities;
 mod interrupted;
 mod lags;
+mod layers;
 mod leading;
 mod learning;
 mod limits;

@@ -2,7 +2,7 @@
 //!
 //! Source: `ZKDatabase`, `FilePadding`, `PurgeTxnLog` of Apache ZooKeeper 3.9, with their corrections.
 
-use zk_core::db::COMMITTED_LOG_LEN;
+use zk_core::config::COMMITTED_LOG_LEN;
 
 use super::error::ConfigError;
 use super::reader::{Instead, Reader};

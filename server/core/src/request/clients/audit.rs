@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use zk_wire::Id;
+use zk_wire::{Id, SessionId};
 
 use super::conn::{Conn, Kept, Waiting};
 use crate::audit::{Asker, Audited};
 use crate::config::AuthSettings;
 use crate::db::TxnOutcome;
 use crate::io::{Output, Outputs};
+use crate::request::auth;
 use crate::status::PeerEvent;
 
 /// Tells, where it is asked for.
@@ -24,6 +25,24 @@ pub(super) struct Login {
     pub(super) scheme: Option<String>,
     /// What it proved; `None`: nothing.
     pub(super) proven: Option<Vec<Id>>,
+}
+
+impl Asker {
+    /// A client with these identities, of which one is its address; its names are those of `named`.
+    fn new(settings: &AuthSettings, session: SessionId, identities: &[Id], named: &[Id]) -> Self {
+        let is_address = |id: &&Id| id.scheme.as_deref() == Some("ip");
+        let address = identities.iter().find(is_address);
+        let names = auth::shown(settings, named).into_iter();
+        let names: Vec<String> = names
+            .map(|info| info.user)
+            .filter(|name| !name.trim().is_empty())
+            .collect();
+        Self {
+            session,
+            users: names.join(","),
+            ip: address.and_then(|id| id.id.clone()).unwrap_or_default(),
+        }
+    }
 }
 
 impl Auditor {

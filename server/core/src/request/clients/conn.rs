@@ -10,7 +10,7 @@ use zk_wire::{Id, SessionId, Xid};
 use super::backlog::Backlog;
 use super::presence::Presence;
 use crate::io::ConnId;
-use crate::request::auth::DigestMd5;
+use crate::sasl::DigestMd5;
 use crate::time::Mono;
 
 /// A write under way, as it was asked: what the next leader is asked in case it never came to be.

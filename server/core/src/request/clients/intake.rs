@@ -16,7 +16,7 @@ use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::request::acl;
 use crate::request::auth::{self, eager};
-use crate::sasl::Judged;
+use crate::sasl::{Judged, Step};
 use crate::status::PeerEvent;
 
 /// The xid of every answer to a ping.
@@ -328,8 +328,8 @@ fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<
     let exchange = conn.sasl.as_mut()?;
     let users = settings.credentials.sasl_users.as_ref()?;
     Some(match exchange.step(token, users) {
-        Ok(auth::Step::Challenge(challenge)) => Judged::Challenge(challenge),
-        Ok(auth::Step::Proven { user, answer }) => Judged::Proven {
+        Ok(Step::Challenge(challenge)) => Judged::Challenge(challenge),
+        Ok(Step::Proven { user, answer }) => Judged::Proven {
             user,
             answer: Some(answer),
         },

@@ -16,7 +16,7 @@ use zk_wire::{Sid, Zxid};
 use super::link::LinkState;
 use super::{Leading, RoleOver};
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 

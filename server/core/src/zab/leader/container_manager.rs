@@ -11,7 +11,7 @@ use super::{Leading, RoleOver, Stage};
 use crate::config::NodeKinds;
 use crate::db::{Database, container_owner, ttl_of};
 use crate::io::Outputs;
-use crate::peer::local::Local;
+use crate::local::Local;
 use crate::time::{Mono, Now};
 
 const MINUTE_MS: u64 = 60_000;

@@ -11,8 +11,8 @@ use super::late_promise::EPOCH_LEAP_MAX;
 use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{DiskOp, LinkId, Output, Outputs};
-use crate::peer::disk::After;
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::disk::After;
 use crate::time::Now;
 use crate::zab::serve_learners::check_info;
 

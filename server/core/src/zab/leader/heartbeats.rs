@@ -11,7 +11,7 @@ use super::broadcast::Syncing;
 use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
 use crate::time::{Mono, Now};
 
 /// A sync that waits until a quorum has answered.

@@ -6,7 +6,7 @@ use zk_wire::{Sid, Zxid};
 use super::lag::Lag;
 use crate::heartbeat::Pulse;
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
 use crate::time::Mono;
 

@@ -12,7 +12,7 @@ use super::broadcast::Syncing;
 use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
 use crate::request::clients::{Returning, Submission, Submitted};
 use crate::request::prep::Write;
 use crate::session::Owner;

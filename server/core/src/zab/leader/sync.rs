@@ -10,11 +10,11 @@ use super::link::LinkState;
 use super::{Leading, Stage};
 use crate::db::Entry;
 use crate::io::{DiskOp, LinkId, Output, Outputs};
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::history::SyncPlan;
 use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
-use crate::zab::history::SyncPlan;
 use crate::zab::synchronize::{self, Committed};
 
 /// A config that was proposed when this leadership began is in force now: NEWLEADER had it, and a quorum

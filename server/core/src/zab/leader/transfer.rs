@@ -25,8 +25,8 @@ use super::link::LinkState;
 use super::requests::Ask;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::ballot::Next;
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::ballot::Next;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 

@@ -3,14 +3,15 @@
 use zk_wire::membership::Membership;
 use zk_wire::quorum::{LearnerInfo, Packet};
 use zk_wire::txn::Txn;
-use zk_wire::{Epoch, Sid, Zxid};
+use zk_wire::{Sid, Zxid};
 
+use super::new_leader::begin_epoch;
 use super::{Incoming, Learner, Stage};
+use crate::db::config_in;
 use crate::db::{Entry, HistoryState};
 use crate::io::{DiskOp, Output, Outputs};
-use crate::peer::configs::config_in;
-use crate::peer::disk::After;
-use crate::peer::local::Local;
+use crate::local::Local;
+use crate::local::disk::After;
 use crate::status::Phase;
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -195,7 +196,7 @@ impl Learner {
                 if zxid != Zxid::new(*epoch, 0) {
                     return Err(RoleOver(format!("NEWLEADER of {zxid} in epoch {epoch}")));
                 }
-                self.new_leader(config, local, now, out)
+                self.new_leader(config.as_ref(), local, now, out)
             }
             Packet::UpToDate => self.up_to_date(local, now, out),
             Packet::Heartbeat(beat) => {
@@ -205,92 +206,6 @@ impl Learner {
             // PING and whatever else is not for this phase.
             _ => Ok(()),
         }
-    }
-
-    /// The history is complete: on disk first, then the epoch, then the acknowledgement.
-    fn new_leader(
-        &mut self,
-        config: Option<bytes::Bytes>,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        let Stage::Syncing { epoch, incoming } = &mut self.stage else {
-            return Ok(());
-        };
-        let epoch = *epoch;
-        incoming.new_leader = true;
-        let from_snapshot = incoming.snapshot.is_some();
-        if let Some(database) = incoming.snapshot.take() {
-            local.install(*database, now, out);
-        }
-        if local.worth.history_state != HistoryState::Whole
-            && !from_snapshot
-            && local.history_last() == Zxid::ZERO
-        {
-            // In sync with a leader that has nothing yet: without a snapshot its disk would look as if it
-            // had lost everything again.
-            local.write_down(out);
-        }
-        let bugs = local.cfg.bugs;
-        let ack = After::Ack(self.link, Zxid::new(epoch, 0));
-        if bugs.zk4643_epoch_before_history() {
-            local.disk(DiskOp::CurrentEpoch(epoch), None, out);
-        }
-        if bugs.zk4785_history_after_epoch_and_ack() {
-            local.disk(DiskOp::CurrentEpoch(epoch), Some(ack), out);
-        }
-        for late in std::mem::take(&mut local.late) {
-            let (zxid, raw) = (late.zxid(), late.raw);
-            local.disk(DiskOp::Append { zxid, raw }, None, out);
-        }
-        if bugs.zk4394_uncommitted_taken_for_committed() {
-            incoming.committed = incoming.staged.iter().map(Entry::zxid).collect();
-        }
-        if !bugs.zk3911_history_logged_at_uptodate() {
-            log_committed(incoming, from_snapshot, local, out)?;
-        }
-        if let Some(text) = config {
-            incoming.config = local.see_config_text(&text, out);
-            self.leader_config.clone_from(&incoming.config);
-        }
-        if bugs.zk4685_proposals_acked_first() {
-            let staged: Vec<Entry> = incoming.staged.drain(..).collect();
-            for entry in staged {
-                self.log_proposal(entry, local, out)?;
-            }
-        }
-        // #[gamma::skip(relational.ne_to_eq, reason = "the same unless the simulator turns this bug on")]
-        let hasty =
-            bugs.lost_history_acked_too_early() && local.worth.history_state != HistoryState::Whole;
-        // With this on disk, and no election before it is, the server has what its leader has.
-        local.worth.history_state = HistoryState::Whole;
-        if bugs.current_epoch_too_late() {
-            self.durable(ack, out);
-            return Ok(());
-        }
-        let mut after = Some(ack);
-        // #[gamma::skip(logical.or_to_and, reason = "the same unless the simulator turns this bug on")]
-        if hasty || bugs.zk4646_new_leader_acked_too_early() {
-            self.durable(ack, out);
-            after = None;
-        }
-        if bugs.zk4785_history_after_epoch_and_ack() {
-            after = None;
-        }
-        self.begin_epoch(epoch, local, after, out);
-        Ok(())
-    }
-
-    fn begin_epoch(
-        &self,
-        epoch: Epoch,
-        local: &mut Local,
-        after: Option<After>,
-        out: &mut Outputs,
-    ) {
-        local.epochs.current = epoch;
-        local.disk(DiskOp::CurrentEpoch(epoch), after, out);
     }
 
     /// The leader serves, and so does this server.
@@ -308,7 +223,7 @@ impl Learner {
         }
         let (epoch, mut incoming) = (*epoch, std::mem::take(incoming));
         if local.cfg.bugs.current_epoch_too_late() {
-            self.begin_epoch(epoch, local, None, out);
+            begin_epoch(epoch, local, None, out);
         }
         let packet = Packet::Ack(Zxid::new(epoch, 0));
         out.push(Output::ToLink {
@@ -395,37 +310,4 @@ pub(super) fn decode(raw: bytes::Bytes) -> Result<Entry, RoleOver> {
     let txn = Txn::decode(raw.clone())
         .map_err(|why| RoleOver(format!("cannot read a transaction from the leader: {why}")))?;
     Ok(Entry { txn, raw })
-}
-
-/// Logs the proposals whose commit came; the others stay. They are part of the leader's history,
-/// which is committed when the leader is established. Behind a snapshot they are all that a leader
-/// may have applied while it sent it.
-fn log_committed(
-    incoming: &mut Incoming,
-    from_snapshot: bool,
-    local: &mut Local,
-    out: &mut Outputs,
-) -> Result<(), RoleOver> {
-    if from_snapshot {
-        local.worth.fuzzy_until = incoming.committed.back().copied();
-    }
-    while let Some(zxid) = incoming.committed.front().copied() {
-        if zxid <= local.last_logged {
-            incoming.committed.pop_front();
-            continue;
-        }
-        let Some(entry) = incoming.staged.pop_front() else {
-            break;
-        };
-        if entry.zxid() != zxid {
-            return Err(RoleOver(format!(
-                "COMMIT of {zxid} before {}",
-                entry.zxid()
-            )));
-        }
-        incoming.committed.pop_front();
-        local.append(&entry, None, out);
-        local.take_ahead(entry, out);
-    }
-    Ok(())
 }

@@ -15,7 +15,7 @@ use super::revalidations::Asked;
 use super::{Learner, Syncing};
 use crate::db::Entry;
 use crate::io::{LinkId, Output, Outputs};
-use crate::peer::local::{Local, ends_session};
+use crate::local::{Local, ends_session};
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::{check_info, commit_packet};

@@ -3,7 +3,7 @@
 
 use zk_wire::Zxid;
 
-use super::local::Local;
+use super::Local;
 use crate::db::HistoryState;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
@@ -34,7 +34,7 @@ impl Local {
     }
 
     /// Gives up what is here, if it was outvoted; to be called when the role has ended.
-    pub(super) fn give_up_state(&mut self, out: &mut Outputs) {
+    pub(crate) fn give_up_state(&mut self, out: &mut Outputs) {
         if !std::mem::take(&mut self.worth.outvoted) {
             return;
         }

@@ -2,39 +2,15 @@
 //! changes for its role (`QuorumPeer.setLastSeenQuorumVerifier`, `QuorumPeer.processReconfig`).
 
 use zk_wire::membership::{Membership, ServerSpec};
-use zk_wire::txn::TxnBody;
 use zk_wire::{Round, Sid, Zxid};
 
-use super::local::Local;
-use crate::db::{CONFIG_PATH, Database, Entry};
+use super::Local;
+use crate::db::parse_config;
 use crate::election::Vote;
-use crate::io::{Configs, DiskOp, Output, Outputs};
+use crate::ensemble::Configs;
+use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 use crate::time::Now;
-
-/// The config that a reconfiguration carries.
-pub(crate) fn config_of(entry: &Entry) -> Option<Membership> {
-    let TxnBody::SetData {
-        reconfig: true,
-        data: Some(data),
-        ..
-    } = &entry.txn.body
-    else {
-        return None;
-    };
-    parse(data)
-}
-
-fn parse(data: &[u8]) -> Option<Membership> {
-    Membership::parse(std::str::from_utf8(data).ok()?).ok()
-}
-
-/// The config in the tree, if a reconfiguration put it there.
-pub(crate) fn config_in(db: &Database) -> Option<Membership> {
-    let node = db.node(CONFIG_PATH)?;
-    let found = parse(node.data()?)?;
-    (found.version == node.head.stat.mzxid).then_some(found)
-}
 
 fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     a.quorum_places() == b.quorum_places()
@@ -55,13 +31,13 @@ impl Local {
 
     /// The same for the text in NEWLEADER; one that is no config is ignored, as Apache does.
     pub(crate) fn see_config_text(&mut self, text: &[u8], out: &mut Outputs) -> Option<Membership> {
-        let next = parse(text)?;
+        let next = parse_config(text)?;
         self.see_config(next.clone(), out);
         Some(next)
     }
 
     /// What is known; `None` when there is no ensemble.
-    pub(super) fn configs(&self) -> Option<Configs> {
+    pub(crate) fn configs(&self) -> Option<Configs> {
         self.cfg.membership.as_ref()?;
         Some(Configs {
             committed: self.ensemble.committed().clone(),

@@ -1,5 +1,16 @@
 //! What a member has whatever its role: state, log position, epochs, clients.
 
+pub(crate) mod ballot;
+mod configs;
+pub(crate) mod disk;
+pub(crate) mod history;
+mod outvoted;
+pub(crate) mod resuming;
+pub(crate) mod role_change;
+mod snapshots;
+mod tail;
+mod worth;
+
 use std::collections::BTreeMap;
 
 use zk_wire::client::ErrorCode;
@@ -9,17 +20,11 @@ use zk_wire::quorum::Heartbeat;
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
-use super::ballot::Ballot;
-use super::configs::config_in;
-use super::disk::{After, Disk};
-use super::held::Resuming;
-use super::role_change::RoleChange;
-use super::snapshots::SnapshotSchedule;
-use super::tail::Tail;
-use super::worth::Worth;
 use crate::audit::Audited;
 use crate::config::PeerConfig;
-use crate::db::{CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, TxnOutcome};
+use crate::db::{
+    CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, TxnOutcome, config_in,
+};
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
@@ -28,7 +33,15 @@ use crate::request::clients::Clients;
 use crate::session::{LocalSessions, SessionIds};
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
-use crate::zab::history::History;
+
+use ballot::Ballot;
+use disk::{After, Disk};
+use history::History;
+use resuming::Resuming;
+use role_change::RoleChange;
+use snapshots::SnapshotSchedule;
+use tail::Tail;
+use worth::Worth;
 
 /// How a transaction came to be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

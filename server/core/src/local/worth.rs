@@ -5,8 +5,13 @@ use std::collections::VecDeque;
 use zk_wire::Zxid;
 
 use crate::db::{Entry, HistoryState};
-use crate::report::{DIGEST_INTERVAL, DIGESTS_MAX};
 use crate::status::PeerEvent;
+
+/// Digests that are remembered (`DataTree.DIGEST_LOG_LIMIT`).
+const DIGESTS_MAX: usize = 1024;
+
+/// A digest is remembered at each zxid that is a multiple of this (`DataTree.DIGEST_LOG_INTERVAL`).
+const DIGEST_INTERVAL: u64 = 128;
 
 /// What is known of it.
 #[derive(Debug)]
