@@ -43,6 +43,9 @@ use snapshots::SnapshotSchedule;
 use tail::Tail;
 use worth::Worth;
 
+/// Changes for which room is kept between transactions.
+const CHANGES_KEPT: usize = 16;
+
 /// How a transaction came to be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
@@ -60,6 +63,8 @@ pub(crate) struct Local {
     pub(crate) db: Database,
     pub(crate) history: History,
     tail: Tail,
+    /// Empty between transactions; kept to save an allocation for each.
+    changes: Vec<Change>,
     /// Last transaction handed to the log.
     pub(crate) last_logged: Zxid,
     pub(crate) epochs: Epochs,
@@ -132,6 +137,7 @@ impl Local {
             db: recovery.database,
             history: History::new(recovery.recent, cfg.history),
             tail: Tail::default(),
+            changes: Vec::new(),
             epochs: Epochs {
                 accepted: recovery.accepted_epoch,
                 current: recovery.current_epoch,
@@ -225,7 +231,7 @@ impl Local {
     fn apply(&mut self, entry: &Entry, way: Way, out: &mut Outputs) {
         let header = entry.txn.header;
         let zxid = header.zxid;
-        let mut changes: Vec<Change> = Vec::new();
+        let mut changes = std::mem::take(&mut self.changes);
         let mut outcome = self.db.apply(&entry.txn, &mut changes);
         let instead = self.instead.remove(&(header.session, header.xid));
         if let (TxnOutcome::Failed(_), Some(code)) = (&outcome, instead) {
@@ -253,6 +259,9 @@ impl Local {
             .clients
             .applied(&self.db, &header, outcome, &changes, out);
         self.resuming.released.extend(released);
+        changes.clear();
+        changes.shrink_to(CHANGES_KEPT);
+        self.changes = changes;
     }
 
     /// Settles the session of a connection that waits for it. What earlier connections of the session

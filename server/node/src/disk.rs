@@ -14,9 +14,9 @@ mod worker;
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::Instant;
 use zk_core::db::{Entry, Recovery};
 use zk_core::{DiskOp, DiskSeq, LinkId};
 use zk_wire::Zxid;
@@ -58,7 +58,8 @@ pub struct DiskQueue {
 struct Job {
     seq: DiskSeq,
     op: DiskOp,
-    since: Instant,
+    /// Since the start of the process.
+    since: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -76,14 +77,10 @@ impl DiskQueue {
     }
 
     /// Adds an operation; [`DiskQueue::flush`] makes it known.
-    pub fn push(&self, seq: DiskSeq, op: DiskOp) {
+    pub fn push(&self, seq: DiskSeq, op: DiskOp, since: Duration) {
         let mut todo = self.lock();
         todo.bytes += bytes_of(&op);
-        todo.ops.push_back(Job {
-            seq,
-            op,
-            since: Instant::now(),
-        });
+        todo.ops.push_back(Job { seq, op, since });
     }
 
     /// Wakes the storage thread if there is work.
@@ -207,7 +204,7 @@ mod tests {
         let queue = DiskQueue::default();
         for n in 1..=3 {
             let (seq, op) = append(n);
-            queue.push(seq, op);
+            queue.push(seq, op, Duration::ZERO);
         }
         queue.close();
         assert_eq!(queue.take().map(|ops| ops.len()), Some(3));
@@ -227,7 +224,7 @@ mod tests {
         assert!(queue.has_room());
         for n in 0..BACKLOG_OPS as u64 {
             let (seq, op) = append(n);
-            queue.push(seq, op);
+            queue.push(seq, op, Duration::ZERO);
         }
         assert!(!queue.has_room());
         assert_eq!(queue.take().map(|ops| ops.len()), Some(BACKLOG_OPS));

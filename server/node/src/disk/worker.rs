@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::time::Instant;
 use tracing::{error, info, warn};
 use zk_core::db::Entry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq};
@@ -180,14 +180,13 @@ impl Worker {
     }
 
     /// Writes a transaction that waits since then.
-    fn append(&mut self, zxid: Zxid, raw: &[u8], since: Instant) -> Result<(), StorageError> {
+    fn append(&mut self, zxid: Zxid, raw: &[u8], since: Duration) -> Result<(), StorageError> {
         let processors = &self.context.metrics.processors;
-        let began = Instant::now();
-        processors
-            .log_wait
-            .observe_ms(began.saturating_duration_since(since));
+        let began = self.context.clock.elapsed();
+        processors.log_wait.observe_ms(began.saturating_sub(since));
         self.storage.append(zxid, raw)?;
-        processors.log_write.observe_ms(began.elapsed());
+        let took = self.context.clock.elapsed().saturating_sub(began);
+        processors.log_write.observe_ms(took);
         self.unflushed = true;
         Ok(())
     }

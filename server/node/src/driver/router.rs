@@ -227,7 +227,7 @@ impl Router {
         match output {
             Output::Disk { seq, op } => {
                 self.note_disk(seq, &op);
-                self.disk.push(seq, op);
+                self.disk.push(seq, op, self.flow.elapsed());
                 self.touched.disk.get_or_insert_with(|| self.disk.clone());
             }
             Output::Notify { to, notification } => {
@@ -440,7 +440,7 @@ impl Router {
         if frame.starts_with(&EVENT_XID) {
             metrics.stages.watch_bytes.add(frame.len() as u64);
         } else if let Some(since) = client.throttle.answered() {
-            let now = self.context.clock.elapsed();
+            let now = self.flow.elapsed();
             let took = now.saturating_sub(since);
             self.flow.answered(metrics, conn, now);
             let rules = &self.context.settings.limits.requests;

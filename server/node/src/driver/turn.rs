@@ -8,7 +8,6 @@ use zk_wire::election::ServerState;
 use super::query::Query;
 use super::router::Router;
 use super::touched::Touched;
-use crate::clock::Clock;
 use crate::context::{Published, ServerContext};
 use crate::disk::{DiskQueue, DiskReport};
 use crate::net::client_port::ClientMessage;
@@ -67,12 +66,13 @@ impl Core {
     }
 
     pub(super) fn start(&mut self) {
-        self.peer.start(self.context.clock.now(), &mut self.out);
+        self.peer.start(self.router.flow.now(), &mut self.out);
         self.router.carry_out(&mut self.out);
     }
 
     pub(super) fn disk_reports(&mut self) {
         while let Some(report) = self.disk.next_report() {
+            self.router.flow.read_clock();
             self.disk_report(report);
         }
     }
@@ -108,9 +108,10 @@ impl Core {
 
     /// Handles `inputs`, and the time if that is due. Returns the sockets that have to be written to.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
-        let began = self.context.clock.elapsed();
+        let began = self.router.flow.begin_turn();
         inputs(self);
-        let now = Mono::from_ms(self.context.clock.elapsed_ms());
+        self.router.flow.read_clock();
+        let now = self.router.flow.now().mono;
         if self.peer.deadline().is_some_and(|at| at <= now) {
             self.handle(Input::Tick);
         }
@@ -148,10 +149,11 @@ impl Core {
     }
 
     fn handle(&mut self, input: Input) {
-        let clock = self.context.clock;
-        let began = clock.elapsed();
-        self.peer.handle(Clock::now_at(began), input, &mut self.out);
-        let decided = clock.elapsed();
+        // The clock was read after the input arrived: at the start of the turn, or for a report of the disk.
+        let flow = &mut self.router.flow;
+        let began = flow.elapsed();
+        self.peer.handle(flow.now(), input, &mut self.out);
+        let decided = flow.read_clock();
         self.router.carry_out(&mut self.out);
         self.router
             .flow

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use zk_core::status::{EnsembleName, Phase, SyncKind};
-use zk_core::{ClientFrame, ConnId, DiskSeq, Input, PeerEvent};
+use zk_core::{ClientFrame, ConnId, DiskSeq, Input, Now, PeerEvent};
 use zk_wire::Zxid;
 use zk_wire::client::EventKind;
 use zk_wire::election::ServerState;
@@ -18,6 +18,9 @@ use crate::observability::metrics::{Metrics, Steps, Times};
 #[derive(Debug)]
 pub(crate) struct Flow {
     clock: Clock,
+    /// The last reading of the clock. It is read twice per step: more would be a tenth of the time under the lock.
+    elapsed: Duration,
+    now: Now,
     standalone: bool,
     /// The role, once it serves.
     serves_as: Option<ServerState>,
@@ -33,12 +36,40 @@ impl Flow {
     pub(crate) fn new(clock: Clock, standalone: bool) -> Self {
         Self {
             clock,
+            elapsed: clock.elapsed(),
+            now: clock.now(),
             standalone,
             serves_as: None,
             proposed: VecDeque::new(),
             sync_began: None,
             steps: Steps::default(),
         }
+    }
+
+    /// Reads both clocks.
+    pub(crate) fn begin_turn(&mut self) -> Duration {
+        self.elapsed = self.clock.elapsed();
+        self.now = Clock::now_at(self.elapsed);
+        self.elapsed
+    }
+
+    /// Reads the monotonic clock, and the time of day once per millisecond.
+    pub(crate) fn read_clock(&mut self) -> Duration {
+        self.elapsed = self.clock.elapsed();
+        if ms(self.elapsed) != self.now.mono.as_ms() {
+            self.now = Clock::now_at(self.elapsed);
+        }
+        self.elapsed
+    }
+
+    /// The last reading.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.elapsed
+    }
+
+    /// The same for the core.
+    pub(crate) fn now(&self) -> Now {
+        self.now
     }
 
     /// Something comes from another server.
@@ -62,7 +93,7 @@ impl Flow {
 
     /// A client asks for a session.
     pub(crate) fn opened(&mut self, conn: ConnId) {
-        self.steps.opened(conn, self.clock.elapsed());
+        self.steps.opened(conn, self.elapsed);
     }
 
     /// A client is gone; gives the answers that were due to it.
@@ -86,7 +117,7 @@ impl Flow {
         frame: &ClientFrame,
         sent: Duration,
     ) {
-        let times = [sent, self.clock.elapsed()];
+        let times = [sent, self.elapsed];
         self.steps.taken(&m.processors, conn, frame, times);
     }
 
@@ -97,7 +128,7 @@ impl Flow {
 
     /// What came in at `began`, and was decided about at `decided`, is carried out.
     pub(crate) fn step(&mut self, m: &Metrics, [began, decided]: [Duration; 2]) {
-        let done = self.clock.elapsed();
+        let done = self.read_clock();
         let at = Times {
             began,
             decided,
@@ -108,7 +139,7 @@ impl Flow {
 
     /// All that had come in is carried out.
     pub(crate) fn turn(&mut self, m: &Metrics) {
-        self.steps.turned(&m.processors, self.clock.elapsed());
+        self.steps.turned(&m.processors, self.elapsed);
     }
 
     /// When this server begins to tell an observer of a commit; `None`: it sends something else, or leads.
@@ -132,7 +163,7 @@ impl Flow {
     /// A transaction is handed to the storage thread.
     pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8]) {
         let proposed_ms = TxnHeader::time_of(raw);
-        let now = self.clock.elapsed();
+        let now = self.elapsed;
         self.steps.logged(&m.processors, seq, now, proposed_ms);
         if self.serves_as == Some(ServerState::Leading) {
             self.steps.proposed(TxnHeader::ends_session(raw));
@@ -145,8 +176,8 @@ impl Flow {
             self.serves_as,
             Some(ServerState::Leading | ServerState::Following)
         );
-        let wall_ms = (votes && !self.standalone).then(|| self.clock.wall_ms());
-        let now = self.clock.elapsed();
+        let wall_ms = (votes && !self.standalone).then_some(self.now.wall_ms);
+        let now = self.elapsed;
         self.steps.durable(&m.processors, through, now, wall_ms);
     }
 
@@ -154,7 +185,7 @@ impl Flow {
     pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8]) {
         match self.serves_as {
             Some(ServerState::Leading) => {
-                self.proposed.push_back((zxid, self.clock.elapsed()));
+                self.proposed.push_back((zxid, self.elapsed));
                 if !self.standalone {
                     m.stages.proposals.inc();
                 }
@@ -171,7 +202,7 @@ impl Flow {
 
     /// The age of what the leader's clock stamped; `None` where that is ahead of this server's.
     fn age(&self, wall_ms: i64) -> Option<Duration> {
-        let age = self.clock.wall_ms().checked_sub(wall_ms)?;
+        let age = self.now.wall_ms.checked_sub(wall_ms)?;
         u64::try_from(age).ok().map(Duration::from_millis)
     }
 
@@ -218,21 +249,21 @@ impl Flow {
         self.serves_as = None;
         self.proposed.clear();
         self.sync_began = None;
-        m.leaderless.begin(self.clock.elapsed_ms());
+        m.leaderless.begin(ms(self.elapsed));
     }
 
     fn phase(&mut self, m: &Metrics, state: ServerState, phase: Phase) {
         match phase {
             Phase::Election => self.stops_serving(m),
             Phase::Discovery => {}
-            Phase::Synchronization => self.sync_began = Some(self.clock.elapsed()),
+            Phase::Synchronization => self.sync_began = Some(self.elapsed),
             Phase::Broadcast => self.serves(m, state),
         }
     }
 
     fn serves(&mut self, m: &Metrics, state: ServerState) {
         self.serves_as = Some(state);
-        let now = self.clock.elapsed();
+        let now = self.elapsed;
         if let Some(missed_ms) = m.leaderless.end(ms(now)) {
             m.stages.unavailable.observe(missed_ms);
             if state == ServerState::Leading {
@@ -282,7 +313,7 @@ impl Flow {
         {
             self.proposed.pop_front();
             if at == zxid {
-                let took = self.clock.elapsed().saturating_sub(since);
+                let took = self.elapsed.saturating_sub(since);
                 m.stages.quorum_ack_latency.observe_ms(took);
                 m.commit_duration.observe(took);
             }
@@ -323,7 +354,7 @@ mod tests {
         assert_eq!(m.stages.leader_unavailable.count(), 1);
         for counter in [1, 2] {
             flow.logged(&m, Zxid::new(Epoch(1), counter), &[]);
-            flow.event(&m, &applied(counter, Some(clock.wall_ms())));
+            flow.event(&m, &applied(counter, Some(flow.now().wall_ms)));
         }
         assert_eq!(m.stages.proposals.value(), 2);
         assert_eq!(m.stages.commits.value(), 2);
@@ -352,7 +383,7 @@ mod tests {
         assert_eq!(m.stages.unavailable.count(), 1);
         assert_eq!(m.stages.leader_unavailable.count(), 0);
         let mut raw = vec![0; 32];
-        raw[20..28].copy_from_slice(&(clock.wall_ms() - 5000).to_be_bytes());
+        raw[20..28].copy_from_slice(&(flow.now().wall_ms - 5000).to_be_bytes());
         flow.logged(&m, Zxid::new(Epoch(1), 1), &raw);
         assert_eq!(m.stages.learner_proposals.value(), 1);
         assert!(m.stages.proposal_latency.min() >= 5000);
