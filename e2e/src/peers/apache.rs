@@ -18,8 +18,8 @@ pub const VERSION: &str = zk_wire::APACHE_VERSION;
 pub const OLD_VERSION: &str = "3.5.10";
 
 /// Options of Java for the tests: a heap that is plenty for them, and little enough for five servers on one
-/// machine.
-pub const TEST_OPTIONS: [&str; 2] = ["-Xmx768m", "-XX:+UseSerialGC"];
+/// machine. Most servers end before the optimizing compiler would pay off.
+pub const TEST_OPTIONS: [&str; 3] = ["-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
 /// Holds the list that was fetched; written last, so that an interrupted fetch is done again.
 const COMPLETE: &str = "complete";

@@ -151,6 +151,7 @@ fn java_with(jars: &Path, source: &str) -> Command {
     let mut command = Command::new("java");
     let logback = apache::java_sources().join("logback.xml");
     command
+        .args(apache::TEST_OPTIONS)
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
         .arg("-cp")
         .arg(jars.join("*"))
