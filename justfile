@@ -179,7 +179,7 @@ twin *args="--requests 1000000": binaries
     {{ target }}/release/quorate-e2e twin {{ args }}
 
 # Run all tests that CI runs.
-test: check _units-beside-binaries docs _interop-beside-simulations e2e
+test: _units-beside-binaries docs _interop-beside-offline-checks e2e
 
 [parallel]
 _units-beside-binaries: _units (_when-idle "binaries")
@@ -187,9 +187,9 @@ _units-beside-binaries: _units (_when-idle "binaries")
 _units: unit monitoring
 
 [parallel]
-_interop-beside-simulations: interop (_when-idle "_simulations")
+_interop-beside-offline-checks: interop (_when-idle "_offline-checks")
 
-_simulations: sim planner
+_offline-checks: sim planner check
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
 _when-idle job:
