@@ -20,6 +20,9 @@ export RUST_LIB_BACKTRACE := "0"
 test := "cargo test --workspace --no-fail-fast"
 build := "cargo build --workspace --test monitoring"
 
+# For a few of the operator's tests, optimizing takes longer than it saves.
+unoptimized := "--config profile.dev.package.quorate-operator.opt-level=0"
+
 # List the jobs.
 default:
     @just --list
@@ -43,7 +46,8 @@ unit filter="":
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":
     manifest="$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)"; \
-    cargo test --tests --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" {{ filter }}
+    cargo test --tests --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" \
+        {{ if filter == "" { "" } else { unoptimized } }} {{ filter }}
 
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
 sim seeds="1000":
