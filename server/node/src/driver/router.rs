@@ -182,7 +182,7 @@ impl Router {
     pub fn note_durable(&mut self, through: DiskSeq) {
         self.flow.durable(&self.context.metrics, through);
         if let Some(writes) = &mut self.writes {
-            writes.durable(through, self.context.clock.elapsed());
+            writes.durable(through, self.flow.elapsed());
         }
     }
 
@@ -342,7 +342,7 @@ impl Router {
             PeerEvent::Applied { zxid, .. } => {
                 self.zxid_applied = zxid.to_wire();
                 if let Some(writes) = &mut self.writes {
-                    writes.applied(*zxid, self.context.clock.elapsed());
+                    writes.applied(*zxid, self.flow.elapsed());
                 }
                 None
             }
@@ -367,7 +367,7 @@ impl Router {
                 self.flow.logged(metrics, *zxid, raw);
                 self.flow.queued_for_disk(metrics, seq, raw);
                 if let Some(writes) = &mut self.writes {
-                    writes.logged(*zxid, seq, self.context.clock.elapsed());
+                    writes.logged(*zxid, seq, self.flow.elapsed());
                 }
             }
             DiskOp::SaveSnapshot(state) | DiskOp::InstallSnapshot(state) => {
