@@ -16,6 +16,25 @@ fn wall_ms() -> i64 {
     i64::try_from(ms(wall.unwrap_or_default())).unwrap_or(i64::MAX)
 }
 
+/// One reading of the clocks, for all that happens in a step of the core.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reading {
+    /// Time since the start, for metrics and traces.
+    pub(crate) elapsed: Duration,
+    /// The same for the core.
+    pub(crate) now: Now,
+}
+
+impl Reading {
+    fn at(elapsed: Duration) -> Self {
+        let now = Now {
+            mono: Mono::from_ms(ms(elapsed)),
+            wall_ms: wall_ms(),
+        };
+        Self { elapsed, now }
+    }
+}
+
 /// Measures from the start of the process.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
@@ -34,16 +53,21 @@ impl Clock {
     /// What the core gets with an input.
     #[must_use]
     pub fn now(self) -> Now {
-        Self::now_at(self.elapsed())
+        self.read().now
     }
 
-    /// The same for who has just asked for [`Clock::elapsed`].
-    #[must_use]
-    pub fn now_at(elapsed: Duration) -> Now {
-        Now {
-            mono: Mono::from_ms(ms(elapsed)),
-            wall_ms: wall_ms(),
+    /// Reads both clocks.
+    pub(crate) fn read(self) -> Reading {
+        Reading::at(self.elapsed())
+    }
+
+    /// Reads the monotonic clock, and the time of day only if a millisecond has begun since `last`.
+    pub(crate) fn read_after(self, last: Reading) -> Reading {
+        let elapsed = self.elapsed();
+        if ms(elapsed) == last.now.mono.as_ms() {
+            return Reading { elapsed, ..last };
         }
+        Reading::at(elapsed)
     }
 
     /// Milliseconds since the start.

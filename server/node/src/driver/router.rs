@@ -19,7 +19,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
 use super::touched::Touched;
-use crate::clock::ms;
+use crate::clock::{Reading, ms};
 use crate::config::BindAddress;
 use crate::context::ServerContext;
 use crate::disk::DiskQueue;
@@ -117,6 +117,8 @@ pub struct Router {
     touched: Touched,
     /// Where packets are encoded.
     packet: Vec<u8>,
+    /// The last reading of the clock. It is read twice per step: more would be a tenth of the time under the lock.
+    pub(super) time: Reading,
     /// What is measured on the way.
     pub(crate) flow: Flow,
     /// Where requests are traced.
@@ -138,6 +140,7 @@ impl Router {
         let flow = Flow::new(context.clock, peers.is_none());
         let writes = context.telemetry.traces.are_on().then(Writes::default);
         Self {
+            time: context.clock.read(),
             flow,
             writes,
             context,
@@ -152,9 +155,15 @@ impl Router {
         }
     }
 
+    /// Renews [`Router::time`], and returns the time since the start.
+    pub(super) fn read_clock(&mut self) -> Duration {
+        self.time = self.context.clock.read_after(self.time);
+        self.time.elapsed
+    }
+
     /// Enters a client.
     pub fn client_opened(&mut self, conn: ConnId, client: Arc<Client>) {
-        self.flow.opened(conn);
+        self.flow.opened(conn, self.time);
         self.clients.insert(conn, client);
     }
 
@@ -180,9 +189,9 @@ impl Router {
 
     /// The disk has done everything up to `through`.
     pub fn note_durable(&mut self, through: DiskSeq) {
-        self.flow.durable(&self.context.metrics, through);
+        self.flow.durable(&self.context.metrics, through, self.time);
         if let Some(writes) = &mut self.writes {
-            writes.durable(through, self.flow.elapsed());
+            writes.durable(through, self.time.elapsed);
         }
     }
 
@@ -216,7 +225,7 @@ impl Router {
 
     /// Returns what got something in this turn.
     pub(super) fn end_turn(&mut self) -> Touched {
-        self.flow.turn(&self.context.metrics);
+        self.flow.turn(&self.context.metrics, self.time);
         if let Some(writes) = &mut self.writes {
             writes.forget_applied();
         }
@@ -227,7 +236,7 @@ impl Router {
         match output {
             Output::Disk { seq, op } => {
                 self.note_disk(seq, &op);
-                self.disk.push(seq, op, self.flow.elapsed());
+                self.disk.push(seq, op, self.time.elapsed);
                 self.touched.disk.get_or_insert_with(|| self.disk.clone());
             }
             Output::Notify { to, notification } => {
@@ -342,7 +351,7 @@ impl Router {
             PeerEvent::Applied { zxid, .. } => {
                 self.zxid_applied = zxid.to_wire();
                 if let Some(writes) = &mut self.writes {
-                    writes.applied(*zxid, self.flow.elapsed());
+                    writes.applied(*zxid, self.time.elapsed);
                 }
                 None
             }
@@ -355,7 +364,7 @@ impl Router {
         if ended.is_some() {
             self.context.transfers.send_replace(ended);
         }
-        self.flow.event(&self.context.metrics, event);
+        self.flow.event(&self.context.metrics, event, self.time);
         events::note(&self.context.metrics, event);
     }
 
@@ -364,10 +373,10 @@ impl Router {
         match op {
             DiskOp::Append { zxid, raw } => {
                 metrics.proposal_sizes.observe(raw.len() as u64);
-                self.flow.logged(metrics, *zxid, raw);
-                self.flow.queued_for_disk(metrics, seq, raw);
+                self.flow.logged(metrics, *zxid, raw, self.time);
+                self.flow.queued_for_disk(metrics, seq, raw, self.time);
                 if let Some(writes) = &mut self.writes {
-                    writes.logged(*zxid, seq, self.flow.elapsed());
+                    writes.logged(*zxid, seq, self.time.elapsed);
                 }
             }
             DiskOp::SaveSnapshot(state) | DiskOp::InstallSnapshot(state) => {
@@ -440,7 +449,7 @@ impl Router {
         if frame.starts_with(&EVENT_XID) {
             metrics.stages.watch_bytes.add(frame.len() as u64);
         } else if let Some(since) = client.throttle.answered() {
-            let now = self.flow.elapsed();
+            let now = self.time.elapsed;
             let took = now.saturating_sub(since);
             self.flow.answered(metrics, conn, now);
             let rules = &self.context.settings.limits.requests;

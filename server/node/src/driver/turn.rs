@@ -13,6 +13,7 @@ use crate::disk::{DiskQueue, DiskReport};
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
+use crate::observability::metrics::Times;
 
 /// The picture of the member is renewed this often while there is work and nobody asks for it, ms.
 const PUBLISH_BUSY_MS: u64 = 20;
@@ -66,13 +67,13 @@ impl Core {
     }
 
     pub(super) fn start(&mut self) {
-        self.peer.start(self.router.flow.now(), &mut self.out);
+        self.peer.start(self.router.time.now, &mut self.out);
         self.router.carry_out(&mut self.out);
     }
 
     pub(super) fn disk_reports(&mut self) {
         while let Some(report) = self.disk.next_report() {
-            self.router.flow.read_clock();
+            self.router.read_clock();
             self.disk_report(report);
         }
     }
@@ -108,10 +109,11 @@ impl Core {
 
     /// Handles `inputs`, and the time if that is due. Returns the sockets that have to be written to.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
-        let began = self.router.flow.begin_turn();
+        self.router.time = self.context.clock.read();
+        let began = self.router.time.elapsed;
         inputs(self);
-        self.router.flow.read_clock();
-        let now = self.router.flow.now().mono;
+        self.router.read_clock();
+        let now = self.router.time.now.mono;
         if self.peer.deadline().is_some_and(|at| at <= now) {
             self.handle(Input::Tick);
         }
@@ -150,14 +152,16 @@ impl Core {
 
     fn handle(&mut self, input: Input) {
         // The clock was read after the input arrived: at the start of the turn, or for a report of the disk.
-        let flow = &mut self.router.flow;
-        let began = flow.elapsed();
-        self.peer.handle(flow.now(), input, &mut self.out);
-        let decided = flow.read_clock();
+        let began = self.router.time;
+        self.peer.handle(began.now, input, &mut self.out);
+        let decided = self.router.read_clock();
         self.router.carry_out(&mut self.out);
-        self.router
-            .flow
-            .step(&self.context.metrics, [began, decided]);
+        let times = Times {
+            began: began.elapsed,
+            decided,
+            done: self.router.read_clock(),
+        };
+        self.router.flow.step(&self.context.metrics, times);
         self.stale = true;
     }
 
@@ -232,8 +236,8 @@ impl Core {
             }
             ClientMessage::Frame { conn, frame, sent } => {
                 if self.router.has_client(conn) {
-                    let metrics = &self.context.metrics;
-                    self.router.flow.request(metrics, conn, &frame, sent);
+                    let (metrics, at) = (&self.context.metrics, self.router.time);
+                    self.router.flow.request(metrics, conn, &frame, sent, at);
                     self.handle(Input::ClientFrame { conn, frame });
                 }
             }

@@ -4,23 +4,20 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use zk_core::status::{EnsembleName, Phase, SyncKind};
-use zk_core::{ClientFrame, ConnId, DiskSeq, Input, Now, PeerEvent};
+use zk_core::{ClientFrame, ConnId, DiskSeq, Input, PeerEvent};
 use zk_wire::Zxid;
 use zk_wire::client::EventKind;
 use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
 use zk_wire::txn::TxnHeader;
 
-use crate::clock::{Clock, ms};
+use crate::clock::{Clock, Reading, ms};
 use crate::observability::metrics::{Metrics, Steps, Times};
 
 /// What is remembered for it, under the lock of the core.
 #[derive(Debug)]
 pub(crate) struct Flow {
     clock: Clock,
-    /// The last reading of the clock. It is read twice per step: more would be a tenth of the time under the lock.
-    elapsed: Duration,
-    now: Now,
     standalone: bool,
     /// The role, once it serves.
     serves_as: Option<ServerState>,
@@ -36,40 +33,12 @@ impl Flow {
     pub(crate) fn new(clock: Clock, standalone: bool) -> Self {
         Self {
             clock,
-            elapsed: clock.elapsed(),
-            now: clock.now(),
             standalone,
             serves_as: None,
             proposed: VecDeque::new(),
             sync_began: None,
             steps: Steps::default(),
         }
-    }
-
-    /// Reads both clocks.
-    pub(crate) fn begin_turn(&mut self) -> Duration {
-        self.elapsed = self.clock.elapsed();
-        self.now = Clock::now_at(self.elapsed);
-        self.elapsed
-    }
-
-    /// Reads the monotonic clock, and the time of day once per millisecond.
-    pub(crate) fn read_clock(&mut self) -> Duration {
-        self.elapsed = self.clock.elapsed();
-        if ms(self.elapsed) != self.now.mono.as_ms() {
-            self.now = Clock::now_at(self.elapsed);
-        }
-        self.elapsed
-    }
-
-    /// The last reading.
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.elapsed
-    }
-
-    /// The same for the core.
-    pub(crate) fn now(&self) -> Now {
-        self.now
     }
 
     /// Something comes from another server.
@@ -92,8 +61,8 @@ impl Flow {
     }
 
     /// A client asks for a session.
-    pub(crate) fn opened(&mut self, conn: ConnId) {
-        self.steps.opened(conn, self.elapsed);
+    pub(crate) fn opened(&mut self, conn: ConnId, at: Reading) {
+        self.steps.opened(conn, at.elapsed);
     }
 
     /// A client is gone; gives the answers that were due to it.
@@ -116,8 +85,9 @@ impl Flow {
         conn: ConnId,
         frame: &ClientFrame,
         sent: Duration,
+        at: Reading,
     ) {
-        let times = [sent, self.elapsed];
+        let times = [sent, at.elapsed];
         self.steps.taken(&m.processors, conn, frame, times);
     }
 
@@ -126,20 +96,14 @@ impl Flow {
         self.steps.answered(&m.processors, conn, now);
     }
 
-    /// What came in at `began`, and was decided about at `decided`, is carried out.
-    pub(crate) fn step(&mut self, m: &Metrics, [began, decided]: [Duration; 2]) {
-        let done = self.read_clock();
-        let at = Times {
-            began,
-            decided,
-            done,
-        };
-        self.steps.ended(&m.processors, at);
+    /// An input is decided about and carried out.
+    pub(crate) fn step(&mut self, m: &Metrics, times: Times) {
+        self.steps.ended(&m.processors, times);
     }
 
     /// All that had come in is carried out.
-    pub(crate) fn turn(&mut self, m: &Metrics) {
-        self.steps.turned(&m.processors, self.elapsed);
+    pub(crate) fn turn(&mut self, m: &Metrics, at: Reading) {
+        self.steps.turned(&m.processors, at.elapsed);
     }
 
     /// When this server begins to tell an observer of a commit; `None`: it sends something else, or leads.
@@ -161,38 +125,38 @@ impl Flow {
     }
 
     /// A transaction is handed to the storage thread.
-    pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8]) {
+    pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8], at: Reading) {
         let proposed_ms = TxnHeader::time_of(raw);
-        let now = self.elapsed;
-        self.steps.logged(&m.processors, seq, now, proposed_ms);
+        self.steps
+            .logged(&m.processors, seq, at.elapsed, proposed_ms);
         if self.serves_as == Some(ServerState::Leading) {
             self.steps.proposed(TxnHeader::ends_session(raw));
         }
     }
 
     /// The disk has done everything up to `through`, which voters acknowledge.
-    pub(crate) fn durable(&mut self, m: &Metrics, through: DiskSeq) {
+    pub(crate) fn durable(&mut self, m: &Metrics, through: DiskSeq, at: Reading) {
         let votes = matches!(
             self.serves_as,
             Some(ServerState::Leading | ServerState::Following)
         );
-        let wall_ms = (votes && !self.standalone).then_some(self.now.wall_ms);
-        let now = self.elapsed;
-        self.steps.durable(&m.processors, through, now, wall_ms);
+        let wall_ms = (votes && !self.standalone).then_some(at.now.wall_ms);
+        self.steps
+            .durable(&m.processors, through, at.elapsed, wall_ms);
     }
 
     /// A transaction goes to the log.
-    pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8]) {
+    pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8], at: Reading) {
         match self.serves_as {
             Some(ServerState::Leading) => {
-                self.proposed.push_back((zxid, self.elapsed));
+                self.proposed.push_back((zxid, at.elapsed));
                 if !self.standalone {
                     m.stages.proposals.inc();
                 }
             }
             Some(ServerState::Following) => {
                 m.stages.learner_proposals.inc();
-                if let Some(age) = TxnHeader::time_of(raw).and_then(|at| self.age(at)) {
+                if let Some(age) = TxnHeader::time_of(raw).and_then(|stamp| age(stamp, at)) {
                     m.stages.proposal_latency.observe_ms(age);
                 }
             }
@@ -200,27 +164,21 @@ impl Flow {
         }
     }
 
-    /// The age of what the leader's clock stamped; `None` where that is ahead of this server's.
-    fn age(&self, wall_ms: i64) -> Option<Duration> {
-        let age = self.now.wall_ms.checked_sub(wall_ms)?;
-        u64::try_from(age).ok().map(Duration::from_millis)
-    }
-
     /// The core reports something.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "the others are not measured"
     )]
-    pub(crate) fn event(&mut self, m: &Metrics, event: &PeerEvent) {
+    pub(crate) fn event(&mut self, m: &Metrics, event: &PeerEvent, at: Reading) {
         match event {
-            PeerEvent::Phase { state, phase, .. } => self.phase(m, *state, *phase),
-            PeerEvent::RoleLost { .. } => self.stops_serving(m),
+            PeerEvent::Phase { state, phase, .. } => self.phase(m, *state, *phase, at),
+            PeerEvent::RoleLost { .. } => self.stops_serving(m, at),
             PeerEvent::Applied {
                 zxid,
                 proposed_ms: Some(proposed_ms),
                 asked_here,
                 ..
-            } => self.applied(m, *zxid, *proposed_ms, *asked_here),
+            } => self.applied(m, *zxid, *proposed_ms, *asked_here, at),
             PeerEvent::SyncsUnderWay { kind, count } => match kind {
                 SyncKind::Snap => m.stages.inflight_snap.observe(*count),
                 SyncKind::Diff => m.stages.inflight_diff.observe(*count),
@@ -245,25 +203,24 @@ impl Flow {
         }
     }
 
-    fn stops_serving(&mut self, m: &Metrics) {
+    fn stops_serving(&mut self, m: &Metrics, at: Reading) {
         self.serves_as = None;
         self.proposed.clear();
         self.sync_began = None;
-        m.leaderless.begin(ms(self.elapsed));
+        m.leaderless.begin(ms(at.elapsed));
     }
 
-    fn phase(&mut self, m: &Metrics, state: ServerState, phase: Phase) {
+    fn phase(&mut self, m: &Metrics, state: ServerState, phase: Phase, at: Reading) {
         match phase {
-            Phase::Election => self.stops_serving(m),
+            Phase::Election => self.stops_serving(m, at),
             Phase::Discovery => {}
-            Phase::Synchronization => self.sync_began = Some(self.elapsed),
-            Phase::Broadcast => self.serves(m, state),
+            Phase::Synchronization => self.sync_began = Some(at.elapsed),
+            Phase::Broadcast => self.serves(m, state, at.elapsed),
         }
     }
 
-    fn serves(&mut self, m: &Metrics, state: ServerState) {
+    fn serves(&mut self, m: &Metrics, state: ServerState, now: Duration) {
         self.serves_as = Some(state);
-        let now = self.elapsed;
         if let Some(missed_ms) = m.leaderless.end(ms(now)) {
             m.stages.unavailable.observe(missed_ms);
             if state == ServerState::Leading {
@@ -281,13 +238,20 @@ impl Flow {
         }
     }
 
-    fn applied(&mut self, m: &Metrics, zxid: Zxid, proposed_ms: i64, asked_here: bool) {
+    fn applied(
+        &mut self,
+        m: &Metrics,
+        zxid: Zxid,
+        proposed_ms: i64,
+        asked_here: bool,
+        at: Reading,
+    ) {
         self.steps.applied();
         let Some(role) = self.serves_as else { return };
         if !self.standalone {
             m.processors.commits.inc();
         }
-        let age = self.age(proposed_ms);
+        let age = age(proposed_ms, at);
         if let Some(age) = age {
             m.stages.propagation_latency.observe_ms(age);
             m.propagation_duration.observe(age);
@@ -308,17 +272,23 @@ impl Flow {
         if !self.standalone {
             m.stages.commits.inc();
         }
-        while let Some((at, since)) = self.proposed.front().copied()
-            && at <= zxid
+        while let Some((first, since)) = self.proposed.front().copied()
+            && first <= zxid
         {
             self.proposed.pop_front();
-            if at == zxid {
-                let took = self.elapsed.saturating_sub(since);
+            if first == zxid {
+                let took = at.elapsed.saturating_sub(since);
                 m.stages.quorum_ack_latency.observe_ms(took);
                 m.commit_duration.observe(took);
             }
         }
     }
+}
+
+/// The age of what the leader's clock stamped; `None` where that is ahead of this server's.
+fn age(wall_ms: i64, at: Reading) -> Option<Duration> {
+    let age = at.now.wall_ms.checked_sub(wall_ms)?;
+    u64::try_from(age).ok().map(Duration::from_millis)
 }
 
 #[cfg(test)]
@@ -347,14 +317,14 @@ mod tests {
     #[test]
     fn a_leader_measures_from_proposal_to_commit() {
         let (m, clock) = (Metrics::default(), Clock::start());
-        let mut flow = Flow::new(clock, false);
-        flow.event(&m, &phase(ServerState::Looking, Phase::Election));
-        flow.event(&m, &applied(0, None));
-        flow.event(&m, &phase(ServerState::Leading, Phase::Broadcast));
+        let (mut flow, at) = (Flow::new(clock, false), clock.read());
+        flow.event(&m, &phase(ServerState::Looking, Phase::Election), at);
+        flow.event(&m, &applied(0, None), at);
+        flow.event(&m, &phase(ServerState::Leading, Phase::Broadcast), at);
         assert_eq!(m.stages.leader_unavailable.count(), 1);
         for counter in [1, 2] {
-            flow.logged(&m, Zxid::new(Epoch(1), counter), &[]);
-            flow.event(&m, &applied(counter, Some(flow.now().wall_ms)));
+            flow.logged(&m, Zxid::new(Epoch(1), counter), &[], at);
+            flow.event(&m, &applied(counter, Some(at.now.wall_ms)), at);
         }
         assert_eq!(m.stages.proposals.value(), 2);
         assert_eq!(m.stages.commits.value(), 2);
@@ -363,31 +333,35 @@ mod tests {
         assert_eq!(m.propagation_duration.buckets().count, 2);
         assert_eq!(m.stages.local_write_committed.count(), 1);
         assert_eq!(m.stages.server_write_committed.count(), 1);
-        flow.logged(&m, Zxid::new(Epoch(1), 3), &[]);
+        flow.logged(&m, Zxid::new(Epoch(1), 3), &[], at);
         let why = String::new();
         let state = ServerState::Leading;
-        flow.event(&m, &PeerEvent::RoleLost { state, why });
+        flow.event(&m, &PeerEvent::RoleLost { state, why }, at);
         assert!(flow.proposed.is_empty());
-        flow.event(&m, &applied(3, Some(0)));
+        flow.event(&m, &applied(3, Some(0)), at);
         assert_eq!(m.stages.commits.value(), 2, "it does not lead any more");
     }
 
     #[test]
     fn a_follower_measures_what_it_hears() {
         let (m, clock) = (Metrics::default(), Clock::start());
-        let mut flow = Flow::new(clock, false);
-        flow.event(&m, &phase(ServerState::Looking, Phase::Election));
-        flow.event(&m, &phase(ServerState::Following, Phase::Synchronization));
-        flow.event(&m, &phase(ServerState::Following, Phase::Broadcast));
+        let (mut flow, at) = (Flow::new(clock, false), clock.read());
+        flow.event(&m, &phase(ServerState::Looking, Phase::Election), at);
+        flow.event(
+            &m,
+            &phase(ServerState::Following, Phase::Synchronization),
+            at,
+        );
+        flow.event(&m, &phase(ServerState::Following, Phase::Broadcast), at);
         assert_eq!(m.stages.follower_sync.count(), 1);
         assert_eq!(m.stages.unavailable.count(), 1);
         assert_eq!(m.stages.leader_unavailable.count(), 0);
         let mut raw = vec![0; 32];
-        raw[20..28].copy_from_slice(&(flow.now().wall_ms - 5000).to_be_bytes());
-        flow.logged(&m, Zxid::new(Epoch(1), 1), &raw);
+        raw[20..28].copy_from_slice(&(at.now.wall_ms - 5000).to_be_bytes());
+        flow.logged(&m, Zxid::new(Epoch(1), 1), &raw, at);
         assert_eq!(m.stages.learner_proposals.value(), 1);
         assert!(m.stages.proposal_latency.min() >= 5000);
-        flow.event(&m, &applied(1, Some(clock.wall_ms() + 60_000)));
+        flow.event(&m, &applied(1, Some(clock.wall_ms() + 60_000)), at);
         assert_eq!(m.stages.learner_commits.value(), 1);
         assert_eq!(
             m.stages.propagation_latency.count(),

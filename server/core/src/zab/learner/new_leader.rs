@@ -22,7 +22,7 @@ pub(super) enum Step {
     Mistake(Mistake),
 }
 
-/// Each other order has lost data: see `mistakes.rs`.
+/// An epoch without its history would win elections with too little data. `mistakes.rs` has the known wrong orders.
 const STEPS: [Step; 3] = [Step::LogHistory, Step::SeeConfig, Step::BeginEpoch];
 
 impl Learner {
