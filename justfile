@@ -6,7 +6,10 @@ target := env("CARGO_TARGET_DIR", justfile_directory() / "target")
 static_target := "x86_64-unknown-linux-gnu"
 static_flags := "-C target-feature=+crt-static"
 
-# Where the static binaries are; the tests and images use no others.
+# The static binaries that people get. They take minutes longer to build than those of the tests.
+dist := target / static_target / "dist"
+
+# The static binaries of the tests.
 export QUORATE_BIN := target / static_target / "release" / "quorate"
 export QUORATE_OPERATOR_BIN := target / static_target / "release" / "quorate-operator"
 export QUORATE_PLUGIN_BIN := target / "debug" / "kubectl-quorate"
@@ -66,10 +69,13 @@ replay seed *args:
     cargo build --profile sim -p zk-sim
     {{ target }}/sim/quorate-sim --seed {{ seed }} --trace {{ args }}
 
-# Build the static binaries, for this machine and for images.
+# Build the static binaries that the tests use.
 binaries:
     RUSTFLAGS="{{ static_flags }}" cargo build --release --target {{ static_target }} \
         -p quorate-server -p quorate-operator
+
+_dist *packages:
+    RUSTFLAGS="{{ static_flags }}" cargo build --profile dist --target {{ static_target }} {{ packages }}
 
 # Build the operator with failpoints.
 failpoints: && binaries
@@ -90,9 +96,8 @@ plugin:
     {{ build }} --bin kubectl-quorate
 
 # Build the plugin as a static binary with its checksum, for machines without Rust.
-plugin-binary: harness
-    RUSTFLAGS="{{ static_flags }}" cargo build --profile dist --target {{ static_target }} -p kubectl-quorate
-    {{ e2e }} image binaries --out {{ target }}/binaries {{ target }}/{{ static_target }}/dist/kubectl-quorate
+plugin-binary: (_dist "-p kubectl-quorate") harness
+    {{ e2e }} image binaries --out {{ target }}/binaries {{ dist }}/kubectl-quorate
 
 # Test with real clients, Apache's servers and faults, on loopback.
 interop filter="": binaries
@@ -110,8 +115,9 @@ crds:
     cargo run -q -p quorate-operator -- api-reference > docs/api.md
 
 # Build the images of server and operator as archives; `--push REGISTRY` pushes them.
-images *args: binaries harness
-    {{ e2e }} image release --out {{ target }}/images {{ args }}
+images *args: (_dist "-p quorate-server -p quorate-operator") harness
+    QUORATE_BIN={{ dist }}/quorate QUORATE_OPERATOR_BIN={{ dist }}/quorate-operator \
+        {{ e2e }} image release --out {{ target }}/images {{ args }}
 
 # Write the committed bills of materials of the images; needed after each change of dependencies.
 sbom: harness
@@ -154,9 +160,9 @@ e2e-long clusters="3" only="": failpoints harness plugin
     QUORATE_OPERATOR_BIN={{ QUORATE_OPERATOR_BIN }}-failpoints {{ e2e }} kube-test --long --clusters {{ clusters }} --only {{ quote(only) }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
-bench *args: binaries
+bench *args: (_dist "-p quorate-server")
     {{ build }} --bin quorate-e2e --config .cargo/bench.toml
-    {{ e2e }} bench {{ args }}
+    QUORATE_BIN={{ dist }}/quorate {{ e2e }} bench {{ args }}
 
 # `--kinds quorate` compares with the recorded results of Apache's servers.
 # Run the test suites of clients, and programs that use ZooKeeper, with Apache's servers and Quorate, in about an hour.
