@@ -1,6 +1,7 @@
 //! The load generator: one thread, any number of sessions, each with any number of requests under way.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -40,6 +41,13 @@ pub enum Schedule {
     /// So many per second, whether the servers answer or not. Latencies count from when a request was to be
     /// sent, so that a pause counts for each that fell into it.
     Open(u64),
+    /// The same rate, but each session sends `size` requests at once.
+    Bursts {
+        /// Requests per second.
+        rate: u64,
+        /// Requests in a burst.
+        size: NonZeroU64,
+    },
 }
 
 /// When to stop.
@@ -150,7 +158,12 @@ impl Generator {
         record.begin(began);
         match schedule {
             Schedule::Closed(under_way) => self.run_closed(source, under_way, began, until, record),
-            Schedule::Open(rate) => self.run_open(source, rate, began, until, record),
+            Schedule::Open(rate) => {
+                self.run_open(source, rate, NonZeroU64::MIN, began, until, record)
+            }
+            Schedule::Bursts { rate, size } => {
+                self.run_open(source, rate, size, began, until, record)
+            }
         }
     }
 
@@ -198,31 +211,31 @@ impl Generator {
         &mut self,
         source: &mut impl Source,
         rate: u64,
+        burst: NonZeroU64,
         began: u64,
         until: Until,
         record: &mut Record,
     ) -> Result<()> {
         let end = began.saturating_add(nanos(until.time));
-        let sessions = u64::try_from(self.sessions())?;
+        let sessions = NonZeroU64::new(u64::try_from(self.sessions())?).context("no sessions")?;
         let mut reported = Vec::new();
         let mut n = 0;
         loop {
             let now = self.now();
             let first = n;
             let due = loop {
-                let due = began.saturating_add(due_after(n, rate));
+                let due = began.saturating_add(due_after(n - n % burst, rate));
                 if due > now || due >= end || n >= until.requests || n - first >= SENT_AT_ONCE {
                     break due;
                 }
-                let session = usize::try_from(n.checked_rem(sessions).context("no sessions")?)?;
+                let session = usize::try_from(n / burst % sessions)?;
                 self.put(session, &source.next(session), due)?;
                 record.sent(due, now);
                 n += 1;
             };
-            for n in first..n.min(first + sessions) {
-                self.write(usize::try_from(
-                    n.checked_rem(sessions).unwrap_or_default(),
-                )?)?;
+            let bursts = first / burst..n.div_ceil(burst.get());
+            for nth in bursts.take(self.sessions()) {
+                self.write(usize::try_from(nth % sessions)?)?;
             }
             if due >= end || n >= until.requests {
                 return self.finish(record);
@@ -459,6 +472,16 @@ mod tests {
         // The server would wait for ever for a request that is not sent before a reply comes.
         let (record, served) = run(8, Duration::ZERO, Schedule::Closed(8), until);
         assert_eq!((record.replies(), served), (1_000, 1_000));
+    }
+
+    #[test]
+    fn a_burst_is_due_at_once() {
+        let size = NonZeroU64::new(8).unwrap();
+        let schedule = Schedule::Bursts { rate: 100, size };
+        // Bursts are due at 0 and 80 ms. Of evenly spaced requests, only 10 would be.
+        let until = Until::time(Duration::from_millis(100));
+        let (record, served) = run(1, Duration::ZERO, schedule, until);
+        assert_eq!((record.replies(), served), (16, 16));
     }
 
     #[test]

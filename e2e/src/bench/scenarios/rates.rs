@@ -32,7 +32,9 @@ pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
             let case = match schedule {
                 Schedule::Closed(under_way) => format!("{clients} x {under_way}"),
-                Schedule::Open(rate) => format!("{clients} at {rate}/s"),
+                Schedule::Open(rate) | Schedule::Bursts { rate, .. } => {
+                    format!("{clients} at {rate}/s")
+                }
             };
             outcomes.push(Outcome {
                 case: of_nodes(case, options.nodes.len(), nodes),

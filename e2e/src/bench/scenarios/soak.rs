@@ -2,6 +2,7 @@
 //! open files should stay flat.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -45,12 +46,16 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
     let mut traffic = Traffic::new(Job::Set, nodes, options.data);
-    let closed = Schedule::Closed(options.under_way.unwrap_or(UNDER_WAY));
+    let under_way = options.under_way.unwrap_or(UNDER_WAY);
+    let closed = Schedule::Closed(under_way);
     let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, closed, period)?;
     let highest = figures.iter().find(|(figure, _)| *figure == Figure::Rate);
     let (_, highest) = highest.context("no rate was measured")?;
     #[expect(clippy::cast_possible_truncation, reason = "a rate is far below 2^64")]
     let rate = options.rate.unwrap_or((highest * LOAD) as u64);
+    // Single requests cost more than those that the highest rate was measured with: 70 % of it would be overload.
+    let size = NonZeroU64::new(u64::try_from(under_way)?).context("--under-way is 0")?;
+    let bursts = Schedule::Bursts { rate, size };
     let case = "highest rate".to_owned();
     let mut outcomes = vec![Outcome {
         case,
@@ -64,12 +69,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
             let (leader, id, successor) = next_transfer(&mut fleet)?;
             let transfer =
                 thread::spawn(move || admin::transfer_leadership(leader, id, successor, period));
-            generator.run(
-                &mut traffic,
-                Schedule::Open(rate),
-                Until::time(period),
-                &mut record,
-            )?;
+            generator.run(&mut traffic, bursts, Until::time(period), &mut record)?;
             transfer
                 .join()
                 .map_err(|_| anyhow!("the transfer panicked"))??;
