@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use super::pair::{Difference, Pair};
 use super::random::Maker;
@@ -70,6 +70,11 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
     let kinds = [arguments.left, arguments.right];
     if let Some(filter) = &arguments.scenarios {
         let count = scenarios(progress, kinds, filter)?;
+        ensure!(
+            count > 0,
+            "no scenario has `{filter}` in its name; they are in {}",
+            scenarios::DIRECTORY
+        );
         println!("{count} scenarios, all answers equal");
         return Ok(());
     }
