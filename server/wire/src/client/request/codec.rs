@@ -77,15 +77,15 @@ impl Request {
             }),
             OpCode::Restore => Self::Restore(TxnBody::decode(r.i32()?, r)?),
             OpCode::CheckWatches => Self::CheckWatches {
-                path: r.string()?.unwrap_or_default(),
+                path: watched(r.string()?),
                 kind: r.i32()?,
             },
             OpCode::RemoveWatches => Self::RemoveWatches {
-                path: r.string()?.unwrap_or_default(),
+                path: watched(r.string()?),
                 kind: r.i32()?,
             },
             OpCode::AddWatch => Self::AddWatch {
-                path: r.string()?.unwrap_or_default(),
+                path: watched(r.string()?),
                 mode: r.i32()?,
             },
             OpCode::GetEphemerals => Self::GetEphemerals {
@@ -294,5 +294,11 @@ fn lasting_paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, De
     let had_null = *cut_short;
     *cut_short |= list.is_none();
     let counts = list.filter(|_| !had_null).into_iter().flatten();
-    Ok(counts.map(Option::unwrap_or_default).collect())
+    Ok(counts.map(watched).collect())
+}
+
+/// Apache accepts a watch on null, and keeps it apart from one on the empty path. No node is called `null`, so a watch
+/// under that name never fires either.
+fn watched(path: Option<String>) -> String {
+    path.unwrap_or_else(|| "null".to_owned())
 }
