@@ -7,7 +7,7 @@ use super::{Choices, body, config, log, start, txn, z};
 use crate::StorageError;
 
 pub(super) const LOG1: &str = "/data/version-2/log.100000001";
-const LOG4: &str = "/data/version-2/log.100000004";
+pub(super) const LOG4: &str = "/data/version-2/log.100000004";
 pub(super) const SNAP0: &str = "/data/version-2/snapshot.0";
 pub(super) const SNAP2: &str = "/data/version-2/snapshot.100000002";
 /// Framing and body of one record of these tests.
@@ -102,11 +102,6 @@ fn ends_of_the_log() {
         check("cut, then zeros", zeros, Good(5, torn));
     }
     check(
-        "last checksum",
-        edit(LOG4, |d| d[record(2) + 40] ^= 1),
-        Good(5, true),
-    );
-    check(
         "last is zeros",
         edit(LOG4, |d| d[record(2)..].fill(0)),
         Good(5, false),
@@ -164,6 +159,52 @@ fn damage_at_the_end_is_no_torn_write() {
         d.extend_from_slice(b"more");
     });
     check("last checksum, and more behind it", more, CorruptIn(LOG4));
+}
+
+/// It may have been acknowledged, and this may be the only copy among the servers that elect next.
+#[test]
+fn a_flipped_bit_in_the_last_record_is_no_torn_write() {
+    // Alone in its file or not, with preallocation or not, in our file or in one of Apache's.
+    for (last, padding, of_apache) in [
+        (0, 0, false),
+        (2, 9000, false),
+        (2, 0, true),
+        (0, 9000, true),
+    ] {
+        for (at, bit) in (0..RECORD).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+            let flip = edit(LOG4, |d| {
+                d.truncate(record(last + 1));
+                d.resize(d.len() + padding, 0);
+                if of_apache {
+                    d[8..16].fill(0);
+                }
+                d[record(last) + at] ^= 1 << bit;
+            });
+            let name = format!("bit {bit} of byte {at} of record {last}");
+            check(&name, flip, CorruptIn(LOG4));
+        }
+    }
+}
+
+#[test]
+fn a_last_record_that_lacks_a_sector_is_torn_although_its_end_is_there() {
+    let fs = disk();
+    let (mut storage, ..) = start(&fs, config()).unwrap();
+    storage.append(z(1, 7), &txn(z(1, 7), 2000)).unwrap();
+    storage.flush().unwrap();
+    drop(storage);
+    for (lost, of_apache) in [(16..512, false), (512..1024, false), (1536..2048, true)] {
+        let fs = fs.copy();
+        edit("/data/version-2/log.100000007", |d| {
+            d[lost.clone()].fill(0);
+            if of_apache {
+                d[8..16].fill(0);
+            }
+        })(&fs);
+        let (_, recovered, history) = start(&fs, config()).unwrap();
+        assert_eq!(history.len(), 6, "{lost:?}");
+        assert!(recovered.torn_tail.is_some(), "{lost:?}");
+    }
 }
 
 #[test]
@@ -321,9 +362,8 @@ fn snapshots() {
     check("temporary", tmp, Good(6, false));
 }
 
-/// Starts after a change of one file: no panic, no other history than a beginning of the true one, of
-/// which only the last record may be missing where it could as well have been torn; a refusal names the
-/// file.
+/// Starts after a change of one file: no panic, no other history than a beginning of the true one with
+/// at least `least` records; a refusal names the file.
 #[track_caller]
 fn harmless(name: &str, path: &'static str, change: impl FnOnce(&mut Vec<u8>), least: usize) {
     let fs = disk();
@@ -351,17 +391,17 @@ fn harmless(name: &str, path: &'static str, change: impl FnOnce(&mut Vec<u8>), l
 
 #[test]
 fn any_flipped_bit_and_any_cut_of_any_file() {
-    for (path, least) in [(LOG1, 6), (LOG4, 5), (SNAP2, 6), (SNAP0, 6)] {
+    for path in [LOG1, LOG4, SNAP2, SNAP0] {
         let len = disk().get(path).len();
         for at in 0..len {
             harmless(
                 &format!("bit of byte {at}"),
                 path,
                 |d| d[at] ^= 1 << (at % 8),
-                least,
+                6,
             );
             // What a cut of the last log takes is as if it had never been written.
-            let least = if path == LOG4 { 3 } else { least };
+            let least = if path == LOG4 { 3 } else { 6 };
             harmless(&format!("cut to {at}"), path, |d| d.truncate(at), least);
         }
     }
@@ -483,10 +523,7 @@ fn a_lost_sector_is_a_torn_write_only_where_the_last_ones_were() {
             Err(StorageError::Corrupt { .. }) => assert!(!torn, "{sector}"),
             Err(e) => panic!("{sector}: {e}"),
         }
-        // A wrong bit is damage everywhere but in the last record.
-        if sector + 8 > end {
-            continue;
-        }
+        // A wrong bit is damage everywhere.
         let mut data = good.clone();
         data[(sector - 1) * 512 + 100] ^= 1;
         fs.put(LOG1, &data);

@@ -7,7 +7,7 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-use super::damage::{LOG1, SNAP0, SNAP2, disk, record};
+use super::damage::{LOG1, LOG4, SNAP0, SNAP2, disk, record};
 use super::mem_fs::MemFs;
 use super::{body, config, log, start, txn, z};
 use crate::{RecoverySink, Storage, StorageConfig, StorageError};
@@ -85,6 +85,39 @@ fn what_is_damaged_below_the_snapshot_is_in_nobodys_way() {
         let (_, recovered, history) = start(&fs, config()).unwrap();
         assert_eq!(history, six(), "byte {at}");
         assert_eq!(recovered.snapshot_zxid, Some(z(1, 2)), "byte {at}");
+    }
+}
+
+#[test]
+fn a_damaged_last_record_is_ignored_only_when_the_snapshot_has_it() {
+    // The log ends with the record `last` of its second file, which is transaction 4 + `last`.
+    for (last, snapshot) in [(0, 3), (0, 4), (0, 6), (2, 5), (2, 6)] {
+        for at in record(last)..record(last + 1) - 1 {
+            let name = format!("byte {at}, snapshot of {snapshot}");
+            let held = &six()[..snapshot];
+            let zxid = held[snapshot - 1];
+            let fs = disk();
+            let (storage, ..) = start(&fs, config()).unwrap();
+            let job = storage.snapshot_job(zxid, [body(held)], (zxid, 5));
+            job.unwrap().run().unwrap();
+            drop(storage);
+            fs.put(LOG4, &fs.get(LOG4)[..record(last + 1)]);
+            flip(&fs, LOG4, at);
+            let started = start(&fs, config());
+            if snapshot < 4 + last {
+                assert!(
+                    matches!(started, Err(StorageError::Corrupt { .. })),
+                    "{name}"
+                );
+                continue;
+            }
+            let (mut storage, _, history) = started.unwrap();
+            assert_eq!(history, held, "{name}");
+            log(&mut storage, &[zxid.next().unwrap()]);
+            drop(storage);
+            let (.., longer) = start(&fs, config()).unwrap();
+            assert_eq!(longer.len(), snapshot + 1, "{name}");
+        }
     }
 }
 

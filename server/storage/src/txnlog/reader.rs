@@ -3,7 +3,8 @@
 //! What stands behind the last good record is judged here: nothing (zeros up to the end), a torn
 //! write, or damage. A torn write is the last thing in its file and no complete record comes behind
 //! it; nobody can have learned that it is durable. Everything else is damage, because records that
-//! somebody may have been promised are unreadable.
+//! somebody may have been promised are unreadable. That includes a last record that lacks no part
+//! and is wrong all the same: a crash leaves bytes out, it does not change them.
 //!
 //! A batch of records is written at once, and of its sectors any may reach the disk before a power
 //! loss: then records that are whole stand behind one that is not. This too counts as torn, but only
@@ -169,6 +170,12 @@ impl<F: Fs> LogReader<F> {
         Ok(true)
     }
 
+    /// Whether the damage that [`LogReader::next`] found is in one record with nothing behind it.
+    pub(crate) fn ends_with_altered_record(&self) -> Result<bool, StorageError> {
+        let rest = self.nonzero_rest("a damaged record is followed by other bytes")?;
+        Ok(is_altered_record(&rest, self.offset))
+    }
+
     /// Reads the file header; gives the end when there is none and nothing behind it.
     fn header(&mut self) -> Result<Option<Step>, StorageError> {
         let mut header = [0; HEADER_LEN];
@@ -202,6 +209,9 @@ impl<F: Fs> LogReader<F> {
         let rest = self.nonzero_rest(why)?;
         if rest.is_empty() {
             return Ok(self.end(None));
+        }
+        if is_altered_record(&rest, self.offset) {
+            return Err(self.corrupt(why));
         }
         let reach = match prefix.body_len() {
             Some(len) => PREFIX_LEN + len as usize + 1,
@@ -327,6 +337,24 @@ fn misses_a_sector(rest: &[u8], offset: u64, reach: usize) -> bool {
         to += SECTOR_LEN;
     }
     false
+}
+
+/// Whether `rest`, which stands at `offset`, is one record that was written whole and changed afterwards.
+fn is_altered_record(rest: &[u8], offset: u64) -> bool {
+    let Some((prefix, [body @ .., END_OF_RECORD])) = rest.split_first_chunk() else {
+        return false;
+    };
+    let prefix = Prefix::decode(*prefix);
+    if prefix
+        .body_len()
+        .is_some_and(|len| len as usize == body.len())
+    {
+        // The checksum is right if a running server wrote the end of the record since it was read.
+        !prefix.matches(body) && !misses_a_sector(rest, offset, rest.len())
+    } else {
+        // Only the length is wrong.
+        prefix.matches(body)
+    }
 }
 
 /// Whether a complete, valid record begins anywhere behind the first byte.

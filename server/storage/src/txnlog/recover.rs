@@ -64,6 +64,37 @@ struct Open<F: Fs> {
     has_records: bool,
 }
 
+/// Where a file continues after damage.
+enum Skipped {
+    ToRecord,
+    ToEnd,
+}
+
+impl<F: Fs> Open<F> {
+    /// Skips the damage after the record `last`, if a snapshot of `base` has every transaction that was there.
+    fn skip_covered_damage(
+        &mut self,
+        last: Option<Zxid>,
+        base: Zxid,
+    ) -> Result<Option<Skipped>, StorageError> {
+        // Nothing behind the base is between, not even the end of an epoch.
+        // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
+        let is_below = |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
+        if self.reader.skip_damage(is_below)? {
+            // It may have been the first.
+            self.has_records = true;
+            return Ok(Some(Skipped::ToRecord));
+        }
+        let covers_next_record = match last {
+            // After the last record of an epoch may come the first of any later one.
+            Some(last) if self.has_records => last.epoch() == base.epoch() && last < base,
+            _ => self.name <= base,
+        };
+        let is_covered = covers_next_record && self.reader.ends_with_altered_record()?;
+        Ok(is_covered.then_some(Skipped::ToEnd))
+    }
+}
+
 impl<F: Fs> LogChain<F> {
     /// `names` are all log files of the directory, ascending.
     pub(crate) fn new(fs: &F, dir: PathBuf, names: &[Zxid], base: Zxid) -> Self {
@@ -148,20 +179,19 @@ impl<F: Fs> LogChain<F> {
             };
             let start = open.reader.offset().max(format::HEADER_LEN as u64);
             let step = match open.reader.next() {
-                Err(damage) if damage.is_content() => {
-                    let (last, base) = (self.last, self.base);
-                    // Nothing behind the base is between, not even the end of an epoch.
-                    // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
-                    let is_below =
-                        |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
-                    if !self.anchored || !open.reader.skip_damage(is_below)? {
+                Err(damage) if damage.is_content() && self.anchored => {
+                    let Some(skipped) = open.skip_covered_damage(self.last, self.base)? else {
                         return Err(damage);
+                    };
+                    tracing::warn!(%damage, base = %self.base, "skipping a damaged part of the log, whose \
+                                                                transactions are in the snapshot");
+                    match skipped {
+                        Skipped::ToRecord => continue,
+                        Skipped::ToEnd => Step::End {
+                            at: start,
+                            torn: None,
+                        },
                     }
-                    tracing::warn!(%damage, %base, "skipping a damaged part of the log, whose transactions \
-                                                    are in the snapshot");
-                    // It may have been the first.
-                    open.has_records = true;
-                    continue;
                 }
                 other => other?,
             };
