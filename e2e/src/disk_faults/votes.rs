@@ -13,7 +13,7 @@ use super::place::VICTIM;
 use crate::lab::check;
 use crate::lab::load::Load;
 use crate::peers::ensemble::START_LIMIT;
-use crate::peers::{Ensemble, Kind, Settings, four_letter};
+use crate::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 use crate::progress::Progress;
 
 /// The server that misses writes.
@@ -31,18 +31,44 @@ const MISSED: u64 = 150;
 /// A log of so many bytes has several records.
 const LOG_LEN_MIN: usize = 1500;
 
+/// How often the servers are killed until the victim's newest log is fit for damage.
+const KILLS_MAX: usize = 20;
+
 /// Several times what an election takes.
 const WATCHED: Duration = Duration::from_secs(4);
 
-/// Files, and the place of a flipped bit in tenths of their content; `None` removes them.
-const CASES: [(Role, Option<usize>); 4] = [
-    (Role::NewestLog, Some(3)),
-    (Role::AcceptedEpoch, None),
-    (Role::CurrentEpoch, Some(0)),
-    (Role::NewestLog, Some(5)),
+/// What happens to a file.
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// A bit flips after so many tenths of its content.
+    FlipAtTenths(usize),
+    /// A bit flips in the last record of a log, where a crash may also tear a write.
+    FlipInLastRecord,
+    Removed,
+}
+
+impl Fault {
+    /// The damage to a file whose content ends at `end`.
+    fn damage(self, end: usize) -> Damage {
+        let at = match self {
+            Self::FlipAtTenths(tenths) => end * tenths / 10,
+            // In the digest, which stands before the end mark.
+            Self::FlipInLastRecord => end.saturating_sub(2),
+            Self::Removed => return Damage::Missing,
+        };
+        Damage::Flip { at, bit: 7 }
+    }
+}
+
+const CASES: [(Role, Fault); 5] = [
+    (Role::NewestLog, Fault::FlipAtTenths(3)),
+    (Role::NewestLog, Fault::FlipInLastRecord),
+    (Role::AcceptedEpoch, Fault::Removed),
+    (Role::CurrentEpoch, Fault::FlipAtTenths(0)),
+    (Role::NewestLog, Fault::FlipAtTenths(5)),
 ];
 
-/// Runs all cases, or the first two; returns how many.
+/// Runs all cases, or the first three; returns how many.
 ///
 /// # Errors
 /// When the two serve, or something is lost.
@@ -53,13 +79,13 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     };
     let mut ensemble = Ensemble::start(Kind::Quorate, 3, &settings)?;
     let cases = if short {
-        CASES.get(..2).unwrap_or_default()
+        CASES.get(..3).unwrap_or_default()
     } else {
         &CASES
     };
     let load = Load::start(&ensemble.addresses(), WRITERS)?;
-    for (role, tenths) in cases {
-        one(&mut ensemble, &load, *role, *tenths).with_context(|| format!("{role} {tenths:?}"))?;
+    for (role, fault) in cases {
+        one(&mut ensemble, &load, *role, *fault).with_context(|| format!("{role}: {fault:?}"))?;
     }
     let acknowledged = load.stop()?;
     check::all(&ensemble, &acknowledged)?;
@@ -67,23 +93,14 @@ pub(super) fn run(progress: &Progress, short: bool) -> Result<usize> {
     Ok(cases.len())
 }
 
-fn one(ensemble: &mut Ensemble, load: &Load, role: Role, tenths: Option<usize>) -> Result<()> {
+fn one(ensemble: &mut Ensemble, load: &Load, role: Role, fault: Fault) -> Result<()> {
     ensemble.server(BEHIND)?.kill()?;
     load.wait_progress(MISSED, START_LIMIT)?;
     let data = ensemble.server(VICTIM)?.data_directory();
     let directory = data.parent().context("no directory")?;
-    // In the last record of a log damage cannot be distinguished from a write that a crash tore.
-    while written(&Role::NewestLog.file(directory)?)? < LOG_LEN_MIN {
-        load.wait_progress(1, START_LIMIT)?;
-    }
-    ensemble.server(WHOLE)?.kill()?;
-    ensemble.server(VICTIM)?.kill()?;
+    kill_quorum(ensemble, load, directory)?;
     let file = role.file(directory)?;
-    let end = written(&file)?;
-    let damage = tenths.map_or(Damage::Missing, |tenths| Damage::Flip {
-        at: end * tenths / 10,
-        bit: 7,
-    });
+    let damage = fault.damage(written(&file)?);
     damage.inflict(&file)?;
     ensemble.server(BEHIND)?.start()?;
     ensemble.server(VICTIM)?.start()?;
@@ -104,6 +121,43 @@ fn one(ensemble: &mut Ensemble, load: &Load, role: Role, tenths: Option<usize>) 
     ensemble.start_all()?;
     ensemble.wait_serving()?;
     load.wait_progress(1, START_LIMIT)
+}
+
+/// Kills the two servers that have all writes, at a moment when the victim needs its newest log.
+fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result<()> {
+    for _ in 0..KILLS_MAX {
+        wait_for(
+            "a log with several records",
+            START_LIMIT,
+            || match needs_newest_log(directory) {
+                Ok(false) => Err("it is short, or a snapshot covers it".to_owned()),
+                needs => Ok(needs),
+            },
+        )??;
+        ensemble.server(WHOLE)?.kill()?;
+        ensemble.server(VICTIM)?.kill()?;
+        // The log may have rolled, or a snapshot ended, between the look and the kill.
+        if needs_newest_log(directory)? {
+            return Ok(());
+        }
+        ensemble.server(WHOLE)?.start()?;
+        ensemble.server(VICTIM)?.start()?;
+        load.wait_progress(1, START_LIMIT)?;
+    }
+    bail!("the log of server {VICTIM} rolled just before each of {KILLS_MAX} kills")
+}
+
+/// Whether the newest log has several records and no snapshot has any of them. A server rightly ignores
+/// damage that a snapshot covers.
+fn needs_newest_log(directory: &Path) -> Result<bool> {
+    let log = Role::NewestLog.file(directory)?;
+    let snapshot = Role::NewestSnapshot.file(directory)?;
+    Ok(zxid_in_name(&snapshot)? < zxid_in_name(&log)? && written(&log)? >= LOG_LEN_MIN)
+}
+
+fn zxid_in_name(file: &Path) -> Result<u64> {
+    let hex = file.extension().unwrap_or_default().to_string_lossy();
+    u64::from_str_radix(&hex, 16).with_context(|| format!("no zxid in {}", file.display()))
 }
 
 /// Bytes of a file without the zeros at its end.
