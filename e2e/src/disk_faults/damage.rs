@@ -83,14 +83,18 @@ fn numbered(directory: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let number = name.strip_prefix(prefix);
-        if let Some(number) = number.and_then(|end| u64::from_str_radix(end, 16).ok()) {
+        if let Some(number) = number_in_name(&path, prefix) {
             found.push((number, path));
         }
     }
     found.sort();
     Ok(found.into_iter().map(|(_, path)| path).collect())
+}
+
+/// The hexadecimal number that follows `prefix` in the name of a file.
+pub(super) fn number_in_name(file: &Path, prefix: &str) -> Option<u64> {
+    let hex = file.file_name()?.to_str()?.strip_prefix(prefix)?;
+    u64::from_str_radix(hex, 16).ok()
 }
 
 /// What is done to a file.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::damage::{Damage, Role};
+use super::damage::{Damage, Role, number_in_name};
 use super::place::VICTIM;
 use crate::lab::check;
 use crate::lab::load::Load;
@@ -152,12 +152,10 @@ fn kill_quorum(ensemble: &mut Ensemble, load: &Load, directory: &Path) -> Result
 fn needs_newest_log(directory: &Path) -> Result<bool> {
     let log = Role::NewestLog.file(directory)?;
     let snapshot = Role::NewestSnapshot.file(directory)?;
-    Ok(zxid_in_name(&snapshot)? < zxid_in_name(&log)? && written(&log)? >= LOG_LEN_MIN)
-}
-
-fn zxid_in_name(file: &Path) -> Result<u64> {
-    let hex = file.extension().unwrap_or_default().to_string_lossy();
-    u64::from_str_radix(&hex, 16).with_context(|| format!("no zxid in {}", file.display()))
+    let first = number_in_name(&log, "log.").context("no zxid in the name of the log")?;
+    let covered =
+        number_in_name(&snapshot, "snapshot.").context("no zxid in the name of the snapshot")?;
+    Ok(covered < first && written(&log)? >= LOG_LEN_MIN)
 }
 
 /// Bytes of a file without the zeros at its end.
