@@ -56,7 +56,13 @@ t crate filter="":
 sim seeds="1000":
     cargo build --profile sim -p zk-sim
     {{ target }}/sim/quorate-sim run --seeds {{ seeds }}
+    {{ target }}/sim/quorate-sim search --runs 300
     {{ target }}/sim/quorate-sim bugs
+
+# Run the simulator's coverage-guided search.
+search runs="10000" *args:
+    cargo build --profile sim -p zk-sim
+    {{ target }}/sim/quorate-sim search --runs {{ runs }} {{ args }}
 
 # Run the random tests of the operator's planner on a simulated cluster.
 planner runs="100000":

@@ -4,8 +4,8 @@
 //! the node has the version that they saw last. Servers are killed, paused and parted meanwhile
 //! (`nemesis`); every server lives in a network namespace of its own. What the clients saw is
 //! then given to porcupine, with a model of a node (`e2e/histories/main.go`): every write, and every
-//! read after a sync, must have happened at one moment between its sending and its answer. Left out are
-//! reads answered by a leader that was deposed and did not know it yet (`record`).
+//! read after a sync, must have happened at one moment between its sending and its answer. Only
+//! the stale reads of Apache's servers are left out (`record`).
 
 mod check;
 mod client;
@@ -26,7 +26,7 @@ use tempfile::TempDir;
 
 use crate::lab::links::Links;
 use crate::lab::{self, Lab, Mix};
-use crate::peers::{Settings, wait_for};
+use crate::peers::{Kind, Settings, wait_for};
 use crate::progress::Progress;
 use check::Checker;
 use client::{Recorder, Shared};
@@ -75,7 +75,7 @@ pub struct Summary {
     pub operations: usize,
     /// Those whose outcome is unknown.
     pub open: usize,
-    /// Reads left out: a leader answered that was deposed and did not know it yet.
+    /// Reads left out, because an Apache server answered them under a deposed leader.
     pub deposed: usize,
     /// Nodes.
     pub keys: usize,
@@ -128,8 +128,8 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<Summary> {
         })?;
     }
     println!(
-        "linearizable: {} histories, {} operations on {} nodes, {} of unknown outcome; {} reads of \
-         deposed leaders left out; {:?}",
+        "linearizable: {} histories, {} operations on {} nodes, {} of unknown outcome; {} stale reads of \
+         Apache's servers left out; {:?}",
         summary.histories,
         summary.operations,
         summary.keys,
@@ -242,7 +242,9 @@ impl Trial<'_> {
     ) -> Result<()> {
         let name = format!("{}-{}-{round}", self.mix, self.hold).replace('/', "+");
         let path = self.scratch.join(format!("{name}.jsonl"));
-        let (operations, deposed) = record::without_deposed(operations);
+        let kinds = self.mix.kinds();
+        let is_apache = |id: u8| (1..).zip(&kinds).any(|of| of == (id, &Kind::Apache));
+        let (operations, deposed) = record::without_deposed(operations, is_apache);
         summary.deposed += deposed;
         record::write(&path, &operations)?;
         fs::write(path.with_extension("faults"), scenario)?;

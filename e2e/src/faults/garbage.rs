@@ -307,6 +307,7 @@ fn quorum_packets() -> Vec<Packet> {
         sid: STRANGER,
         config_version: 0,
         supports_transfer: false,
+        instance: None,
         heartbeats: false,
     };
     vec![

@@ -35,7 +35,7 @@ pub(super) struct Operation {
     pub(super) zxid: i64,
     /// The last transaction that the server knew when it answered.
     pub(super) last: i64,
-    /// At which server, for whoever reads the file.
+    /// The id of the server that got it.
     pub(super) server: u8,
 }
 
@@ -45,10 +45,12 @@ impl Operation {
     }
 }
 
-/// Takes out the reads that a leader answered which was deposed and did not know it yet: their server
-/// was in an older epoch than one from which a client had an answer before. A sync answered by such a
-/// one proves nothing, in ZooKeeper as here; a write is never answered so.
-pub(super) fn without_deposed(mut operations: Vec<Operation>) -> (Vec<Operation>, usize) {
+/// Removes the reads that an Apache server answered in an older epoch than one from which a client already had an
+/// answer. Apache's `sync` does not confirm the leader, so these may be stale. Returns how many were removed.
+pub(super) fn without_deposed(
+    mut operations: Vec<Operation>,
+    is_apache: impl Fn(u8) -> bool,
+) -> (Vec<Operation>, usize) {
     let mut answered: Vec<(u64, i64)> = operations
         .iter()
         .filter_map(|operation| Some((operation.end?, operation.epoch())))
@@ -62,7 +64,7 @@ pub(super) fn without_deposed(mut operations: Vec<Operation>) -> (Vec<Operation>
         while let Some((_, epoch)) = answers.next_if(|(end, _)| *end < operation.call) {
             newest = newest.max(epoch);
         }
-        operation.op != "read" || operation.epoch() >= newest
+        operation.op != "read" || !is_apache(operation.server) || operation.epoch() >= newest
     });
     let taken = before - operations.len();
     (operations, taken)

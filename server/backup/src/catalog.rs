@@ -208,6 +208,11 @@ impl Catalog {
         }
     }
 
+    /// The latest time in the backup.
+    pub(crate) fn end_time(&self) -> Option<Timestamp> {
+        self.chains.iter().map(|chain| chain.end().1).max()
+    }
+
     /// The highest zxid anywhere in it.
     pub(crate) fn highest(&self) -> Zxid {
         let ends = self.chains.iter().map(|chain| chain.end().0);

@@ -55,11 +55,15 @@ pub enum Origin {
     Snapshot(PathBuf),
 }
 
-/// A state and the highest zxid that is known beside it.
+/// A state, and where its source ends.
 struct State {
     database: Database,
+    /// The time of its last transaction, ms since 1970; 0 if that is unknown.
     time_ms: i64,
+    /// The highest zxid in the source.
     highest: Zxid,
+    /// The latest time in the source, ms since 1970; 0 if that is unknown.
+    end_ms: i64,
 }
 
 /// Whether a server would find data in a data directory.
@@ -124,6 +128,7 @@ fn of_backup(
         database,
         time_ms,
         highest: catalog.highest(),
+        end_ms: catalog.end_time().map_or(0, Timestamp::as_millisecond),
     })
 }
 
@@ -203,6 +208,7 @@ fn of_server(data: &Path, log: &Path, target: Target) -> Result<State, BackupErr
         database,
         time_ms,
         highest,
+        end_ms: newest.map_or(0, Timestamp::as_millisecond),
     })
 }
 
@@ -210,11 +216,12 @@ fn of_file(file: &Path, target: Target) -> Result<State, BackupError> {
     if target != Target::Newest {
         return Err(BackupError::OneState(file.to_owned()));
     }
-    let mut highest = Zxid::ZERO;
+    let (mut highest, mut end_ms) = (Zxid::ZERO, 0);
     let end = read_snapshot(file, &mut |_, item| {
         if let SnapshotItem::Node { stat, .. } = item {
             let newest = stat.czxid.max(stat.mzxid).max(stat.pzxid);
             highest = highest.max(Zxid::from_wire(newest.max(0)));
+            end_ms = end_ms.max(stat.mtime);
         }
         Ok(())
     })?;
@@ -233,6 +240,7 @@ fn of_file(file: &Path, target: Target) -> Result<State, BackupError> {
         database,
         time_ms,
         highest: highest.max(zxid),
+        end_ms,
     })
 }
 
@@ -242,11 +250,12 @@ fn write(state: State, to: &Path) -> Result<Restored, BackupError> {
         mut database,
         time_ms,
         highest,
+        end_ms,
     } = state;
     let epoch = restored_epoch(highest).ok_or(BackupError::Epochs(highest.epoch().0))?;
     let through = database.last_applied();
     let mut sessions = 0;
-    for txn in database.restore_txns(epoch, time_ms) {
+    for txn in database.restore_txns(epoch, end_ms) {
         sessions += usize::from(matches!(txn.body, TxnBody::CloseSession { .. }));
         database.apply(&txn, &mut Vec::new());
     }

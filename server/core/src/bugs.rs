@@ -118,8 +118,22 @@ bugs! {
     shared_read_is_no_sign_of_life;
     /// Forgets the watches of the connections that are held.
     drop_watches;
-    /// Takes it for certain that no client moved while this server had no leader.
+    /// Resumes suspended connections after any leader change, without evidence that their sessions did not move.
     nobody_moved;
+    /// Assumes that no session moved if the next epoch begins within two ticks, instead of collecting the moves.
+    moves_guessed_from_time;
+    /// Keeps a learner's old link open while its new one is synchronized, and counts acknowledgements on both.
+    superseded_link_counts;
+    /// Answers clients without a session lease.
+    answers_without_lease;
+    /// Answers a sync without a quorum round trip if a quorum was heard recently.
+    sync_without_round_trip;
+    /// Lets a restored data directory vote and depose a leader with its raised epoch.
+    restored_overrides_quorum;
+    /// Starts each restore of a backup in the same epoch.
+    restores_share_an_epoch;
+    /// Lets a second server with the id of a running follower replace it.
+    clone_replaces_follower;
     /// Keeps held connections when the whole state was replaced, as if nothing was missed.
     guesses_after_snapshot;
     /// Reads a snapshot from the state as it is then and not as it was when the snapshot was taken.

@@ -39,7 +39,7 @@ pub struct PeerConfig {
     pub snap_bytes: u64,
     /// How much of the committed log is kept in memory for learners.
     pub history: HistoryLimits,
-    /// Spreads snapshots of different members and makes the first session id unique.
+    /// Differs at each start. Spreads the snapshots of different members, and identifies this process to its leader.
     pub seed: u64,
     /// Who may do what.
     pub auth: AuthSettings,
@@ -53,6 +53,9 @@ pub struct PeerConfig {
     pub observer_masters: bool,
     /// Whether to take part in transferring the leadership without an election.
     pub transfer: bool,
+    /// Behaves towards other servers like Apache's: no session packets, and no quorum round trip for their syncs.
+    /// Only tests set this.
+    pub like_apache: bool,
     /// What clients may leave here while there is no leader.
     pub hold: HoldSettings,
     /// What they may leave here at any time.

@@ -38,6 +38,7 @@ pub(crate) use path::{is_valid, parent_of};
 pub(crate) use quota::Figures;
 pub use quota::QuotaTotals;
 pub(crate) use recovery::keep_recent;
+pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
 pub use snapshot::SnapshotPieces;
 pub use subtree::{Effect, RestoreStep};

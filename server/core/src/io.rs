@@ -322,13 +322,14 @@ pub enum Output {
         open: bool,
     },
     /// Connect to the quorum port of `leader`, trying several times for up to `patience_ms`; answered
-    /// with `LeaderConnected` or `LinkClosed`. An observer may be brought to any follower that accepts
-    /// observers instead.
+    /// with `LeaderConnected` or `LinkClosed`.
     DialLeader {
         /// Odd number for the new connection.
         link: LinkId,
         /// The server to connect to.
         leader: Sid,
+        /// Connect to any follower that accepts observers instead.
+        via_master: bool,
         /// Bound of all attempts, ms.
         patience_ms: u64,
     },

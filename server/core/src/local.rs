@@ -11,7 +11,7 @@ mod snapshots;
 mod tail;
 mod worth;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::client::ErrorCode;
 use zk_wire::election::ServerState;
@@ -23,14 +23,15 @@ use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 use crate::audit::Audited;
 use crate::config::PeerConfig;
 use crate::db::{
-    CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, TxnOutcome, config_in,
+    CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, RestoredState,
+    TxnOutcome, config_in,
 };
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::Awake;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, Output, Outputs};
 use crate::request::clients::Clients;
-use crate::session::{LocalSessions, SessionIds};
+use crate::session::{LocalSessions, MoveTable, SessionIds};
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 
@@ -65,13 +66,19 @@ pub(crate) struct Local {
     tail: Tail,
     /// Empty between transactions; kept to save an allocation for each.
     changes: Vec<Change>,
-    /// Last transaction handed to the log.
+    /// Last transaction handed to the log. Invariant: each append raises it; only TRUNC and SNAP lower it.
     pub(crate) last_logged: Zxid,
     pub(crate) epochs: Epochs,
     pub(crate) worth: Worth,
     pub(crate) ballot: Ballot,
     pub(crate) clients: Clients,
     pub(crate) resuming: Resuming,
+    pub(crate) moves: MoveTable,
+    /// Set while this server's data is a restored backup that no quorum has adopted. Such a server votes, and supports
+    /// a leader, only for a restored history.
+    pub(crate) restored: Option<RestoredState>,
+    /// True once a leader has proven that another running server has this id. This one then takes no role again.
+    pub(crate) fenced: bool,
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
     /// Errors that clients get in place of the one that the leader put into their transaction.
@@ -100,9 +107,9 @@ pub(crate) struct Local {
 /// What this server has promised, as its files say.
 #[derive(Debug)]
 pub(crate) struct Epochs {
-    /// `acceptedEpoch`.
+    /// `acceptedEpoch`: this server follows no older epoch. Invariant: it never decreases.
     pub(crate) accepted: Epoch,
-    /// `currentEpoch`.
+    /// `currentEpoch`: the last epoch whose initial history this server has. Invariant: at most `accepted`.
     pub(crate) current: Epoch,
     /// The highest epoch that a voter came with which it had promised elsewhere, in an attempt to
     /// lead that failed: an epoch below it would keep that voter out for good.
@@ -131,8 +138,16 @@ impl Local {
                 ensemble.propose(seen);
             }
         }
+        let is_alone = cfg.membership.is_none();
+        let restored = recovery.database.restored_state().filter(|state| {
+            (is_alone || state.epoch == recovery.current_epoch)
+                && !cfg.bugs.restored_overrides_quorum()
+        });
         let mut local = Self {
             ensemble,
+            moves: MoveTable::default(),
+            restored,
+            fenced: false,
             last_logged: recovery.database.last_applied(),
             db: recovery.database,
             history: History::new(recovery.recent, cfg.history),
@@ -145,7 +160,7 @@ impl Local {
             },
             worth: Worth::new(recovery.history_state),
             ballot: Ballot::default(),
-            clients: Clients::new(&cfg),
+            clients: Clients::new(&cfg, now.mono),
             resuming: Resuming::default(),
             session_ids: SessionIds::new(cfg.sid, now.wall_ms),
             local_sessions: LocalSessions::new(cfg.tick_ms),
@@ -239,6 +254,8 @@ impl Local {
         }
         if matches!(outcome, TxnOutcome::SessionCreated) {
             self.local_sessions.remove(header.session);
+        } else if matches!(outcome, TxnOutcome::SessionClosed) {
+            self.moves.remove(header.session);
         }
         let digest = self.db.digest();
         let mismatch = self.worth.compare(entry, digest, way == Way::Live);
@@ -268,10 +285,46 @@ impl Local {
     /// asked must be applied by now: clients may number their requests anew with each.
     /// Returns whether a connection goes on.
     pub(crate) fn settle_session(&mut self, conn: ConnId, valid: bool, out: &mut Outputs) -> bool {
-        let released = self.clients.renewed(conn, valid, out);
+        let released = self.clients.renewed(&self.db, conn, valid, out);
         let goes_on = released.is_some();
         self.resuming.released.extend(released);
         goes_on
+    }
+
+    /// Completes the lease renewal in flight.
+    pub(crate) fn leases_renewed(&mut self, all_alive: bool, out: &mut Outputs) {
+        let released = self.clients.end_renewal(&self.db, all_alive, out);
+        self.resuming.released.extend(released);
+    }
+
+    /// The sessions that the uncommitted tail creates.
+    pub(crate) fn sessions_in_tail(&self) -> BTreeSet<SessionId> {
+        let creates = |entry: &&Entry| matches!(entry.txn.body, TxnBody::CreateSession { .. });
+        let created = self.tail.iter().filter(creates);
+        created.map(|entry| entry.txn.header.session).collect()
+    }
+
+    /// Promises to follow no epoch before `epoch`.
+    pub(crate) fn accept_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
+        let accepted = self.epochs.accepted;
+        assert!(
+            epoch >= accepted,
+            "epoch {epoch} is accepted after {accepted}"
+        );
+        self.epochs.accepted = epoch;
+        self.disk(DiskOp::AcceptedEpoch(epoch), after, out);
+    }
+
+    /// Writes `currentEpoch`. The initial history of `epoch` must have been handed to the disk.
+    pub(crate) fn begin_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
+        let accepted = self.epochs.accepted;
+        assert_eq!(
+            epoch, accepted,
+            "epoch {epoch} begins, but {accepted} is accepted"
+        );
+        self.epochs.current = epoch;
+        self.restored = None;
+        self.disk(DiskOp::CurrentEpoch(epoch), after, out);
     }
 
     /// Should this request fail, its client gets `code`.
@@ -322,6 +375,8 @@ impl Local {
     /// A leader is established in this epoch, and so the whole history: it is applied, and clients
     /// are served.
     pub(crate) fn begin_serving(&mut self, epoch: Epoch, out: &mut Outputs) {
+        let current = self.epochs.current;
+        assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
         self.serving = true;
         for entry in self.tail.take() {
             self.apply(&entry, Way::History, out);
@@ -390,7 +445,8 @@ impl Local {
     /// The end of its history as this server tells its leader: that of an empty one asks for a
     /// snapshot.
     pub(crate) fn history_end(&self) -> Zxid {
-        if self.worth.wants_snapshot {
+        // Two restores can give different states the same zxid.
+        if self.worth.wants_snapshot || self.restored.is_some() {
             Zxid::ZERO
         } else {
             self.last_logged
@@ -408,10 +464,15 @@ impl Local {
         if !self.ensemble.is_voter(self.cfg.sid) || !self.has_vote() {
             return Vote::NOBODY;
         }
+        // No quorum has established a restored epoch, so that vote must lose against any live history.
+        let epoch = match self.restored {
+            Some(_) => Epoch(0),
+            None => self.epochs.current,
+        };
         Vote {
             leader: Some(self.cfg.sid),
             zxid: Some(self.last_logged),
-            epoch: Some(self.epochs.current),
+            epoch: Some(epoch),
         }
     }
 

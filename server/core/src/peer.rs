@@ -12,6 +12,7 @@ mod clients;
 mod elections;
 mod form;
 mod held;
+mod leases;
 mod read_only;
 mod report;
 mod role;
@@ -27,7 +28,6 @@ use crate::config::PeerConfig;
 use crate::db::{Entry, Recovery};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::Next;
 use crate::local::role_change::RoleChange;
 use crate::request::clients::NewClient;
 use crate::status::{ElectionCause, PeerEvent, Phase};
@@ -60,8 +60,11 @@ impl Peer {
 
     /// Begins: looks for a leader, or serves at once when there is no ensemble.
     pub fn start(&mut self, now: Now, out: &mut Outputs) {
+        if self.local.restored.is_some() && self.local.cfg.membership.is_some() {
+            out.push(Output::Event(PeerEvent::StartsRestored));
+        }
         if self.local.cfg.membership.is_none() {
-            let leading = Leading::standalone(&mut self.local, now);
+            let leading = Leading::standalone(&mut self.local, now, out);
             self.role = Role::Leading(Box::new(leading));
             let me = Some(self.local.cfg.sid);
             Local::event_phase(ServerState::Leading, Phase::Broadcast, me, out);
@@ -85,6 +88,7 @@ impl Peer {
             role,
             self.local.local_sessions.next_deadline(),
             self.local.clients.hold_deadline(),
+            self.renewal_deadline(),
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
         ]
@@ -97,12 +101,14 @@ impl Peer {
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         let bugs = self.local.cfg.bugs;
         self.local.awake.turn(now.mono, bugs);
-        self.local.clients.begin_turn();
+        self.local.clients.begin_turn(now.mono);
         if let Err(RoleOver(why)) = self.dispatch(now, input, out) {
             self.end_role(&why, true, now, out);
         }
         self.turn(now, out);
         self.resume_clients(now, out);
+        self.handle_released(now, out);
+        self.renew_leases(now, out);
         self.handle_released(now, out);
     }
 
@@ -174,7 +180,7 @@ impl Peer {
                 zxid,
                 database,
             } => match self.role.learner_on(link) {
-                Some(learner) => learner.snapshot(zxid, database, &self.local, now),
+                Some(learner) => learner.snapshot(zxid, database, &mut self.local, now),
                 None => Ok(()),
             },
             Input::LinkBytes { link } => {
@@ -324,19 +330,9 @@ impl Peer {
         let state = self.state();
         self.local.role_change = None;
         if self.local.serving && state == ServerState::Leading {
-            self.local.resuming.epoch_end.led();
-        } else if let Some(epoch) = self.role.leading().and_then(Leading::begun) {
-            self.local.resuming.epoch_end.led_in_vain(epoch);
+            self.local.resuming.sealed = true;
         }
-        if let Some(Next::Designated { leader, .. }) = self.local.ballot.next {
-            if leader == self.local.cfg.sid && state != ServerState::Leading {
-                // The old leader may have changed its mind before it heard.
-                let tick_ms = self.local.cfg.tick_ms;
-                self.local.resuming.epoch_end.link_ended(now.mono, tick_ms);
-            } else {
-                self.local.resuming.epoch_end.given_up();
-            }
-        } else if self.local.ballot.next.is_none() {
+        if self.local.ballot.next.is_none() {
             self.local.ballot.cause = match state {
                 ServerState::Leading => ElectionCause::QuorumLost,
                 ServerState::Looking | ServerState::Following | ServerState::Observing => {
@@ -347,6 +343,8 @@ impl Peer {
         match &self.role {
             Role::Leading(leading) => self.local.ballot.heard.extend(leading.last_heard()),
             Role::Learner(learner) => {
+                // No master serves before the leader does, and a pending reconfiguration may need this observer's vote.
+                self.local.ballot.bypass_masters |= learner.found_no_master();
                 let leader = learner.heard_at.map(|at| (learner.leader, at));
                 self.local.ballot.heard.extend(leader);
             }
@@ -363,6 +361,7 @@ impl Peer {
         }));
         self.local.role_no += 1;
         self.local.serving = false;
+        self.local.clients.abort_renewal();
         self.suspend_clients(now, out);
         let bugs = self.local.cfg.bugs;
         if bugs.zk2845_tail_is_forgotten() {
@@ -384,9 +383,7 @@ impl Peer {
             Role::Leading(leading) => return leading.closed(link, &mut self.local, now, out),
             Role::Learner(learner) if learner.is_link(link) => {
                 // The master that an observer followed may be gone, and the leader well.
-                if self.local.serving && learner.follows_leader(&self.local) {
-                    let tick_ms = self.local.cfg.tick_ms;
-                    self.local.resuming.epoch_end.link_ended(now.mono, tick_ms);
+                if self.local.serving && learner.follows_leader() {
                     self.local.ballot.lost_leader = Some(learner.leader);
                 }
                 self.end_role("lost the connection to the leader", false, now, out);

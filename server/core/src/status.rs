@@ -228,16 +228,19 @@ pub enum HoldEnd {
     Unknowable,
     /// The next leader does not know the session.
     SessionGone,
+    /// The session has moved to another server, or there is no evidence that it has not.
+    Moved,
 }
 
 impl HoldEnd {
     /// All, for counters.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Time,
         Self::Requests,
         Self::Bytes,
         Self::Unknowable,
         Self::SessionGone,
+        Self::Moved,
     ];
 
     /// For the log.
@@ -256,6 +259,7 @@ impl HoldEnd {
                                  changed"
             }
             Self::SessionGone => "the new leader does not know the session",
+            Self::Moved => "its session may have moved to another server during the leader change",
         }
     }
 
@@ -268,6 +272,7 @@ impl HoldEnd {
             Self::Bytes => "bytes",
             Self::Unknowable => "unknowable",
             Self::SessionGone => "session_gone",
+            Self::Moved => "moved",
         }
     }
 }
@@ -514,6 +519,16 @@ pub enum PeerEvent {
         /// The server whose data differs.
         sid: Sid,
     },
+    /// The leader has another running server with this server's id.
+    DuplicateId {
+        /// True if this server stays out of the ensemble until it is restarted. A server without a vote tries again.
+        fenced: bool,
+    },
+    /// This server's data is from a later epoch than that of a live quorum: it was restored, or copied from another
+    /// ensemble. [`PeerEvent::Outvoted`] follows.
+    ForeignHistory,
+    /// This server starts with a restored backup. It supports only leaders that start with one, too.
+    StartsRestored,
     /// Servers have different data, and no quorum has the same.
     NobodyIsRight {
         /// Digests of the trees of those that answered.

@@ -37,6 +37,6 @@ impl Mono {
 pub struct Now {
     /// For every decision.
     pub mono: Mono,
-    /// Wall clock, ms since the Unix epoch: only stamped into transactions, never compared.
+    /// Wall clock, ms since the Unix epoch: for transactions, session ids and the first epoch after a restore.
     pub wall_ms: i64,
 }

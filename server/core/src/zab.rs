@@ -25,4 +25,7 @@
 pub(crate) mod leader;
 pub(crate) mod learner;
 mod serve_learners;
+mod sessions;
 mod synchronize;
+
+pub(crate) use sessions::Renewer;

@@ -20,6 +20,7 @@ use crate::invariants::failover::Failover;
 use crate::invariants::leadership::Leadership;
 use crate::invariants::liveness::Liveness;
 use crate::invariants::local_sessions::LocalSessions;
+use crate::invariants::mutual_exclusion::Locks;
 use crate::invariants::real_time::RealTime;
 use crate::invariants::restored::Restored;
 use crate::invariants::session_expiry::SessionExpiry;
@@ -79,6 +80,8 @@ pub struct Counts {
     pub votes_moved: u64,
     /// Ensembles that were restored from a backup.
     pub restores: u64,
+    /// Mistakes of operators.
+    pub mistakes: u64,
 }
 
 impl Counts {
@@ -108,6 +111,7 @@ impl Counts {
             (&mut self.drills, other.drills),
             (&mut self.votes_moved, other.votes_moved),
             (&mut self.restores, other.restores),
+            (&mut self.mistakes, other.mistakes),
         ];
         for (to, more) in pairs {
             *to += more;
@@ -149,6 +153,9 @@ pub(crate) struct Checks {
     pub liveness: Liveness,
     pub local: LocalSessions,
     pub restored: Restored,
+    pub locks: Locks,
+    /// Servers that start with a restored backup or an old copy of their disk, until they are in sync.
+    pub replaced_disks: BTreeSet<u8>,
     pub counts: Counts,
     /// The epoch in which a server serves; 0 while it does not.
     pub serving: BTreeMap<u8, Epoch>,
@@ -177,6 +184,8 @@ impl Checks {
             liveness: Liveness::default(),
             local: LocalSessions::default(),
             restored: Restored::default(),
+            locks: Locks::default(),
+            replaced_disks: BTreeSet::new(),
             counts: Counts::default(),
             serving: BTreeMap::new(),
             effects_only,
@@ -236,6 +245,7 @@ impl Checks {
                 self.local.committed(txn)?;
                 let before = self.history.before(zxid).unwrap_or(Zxid::ZERO);
                 cleanups::committed(txn, before, &self.oracle)?;
+                self.locks.committed(txn, before, &self.oracle)?;
             }
         }
         Ok(())
@@ -254,6 +264,7 @@ impl Checks {
     /// A leader begins to broadcast.
     pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
         self.counts.elections += 1;
+        self.restored.activates(epoch)?;
         self.leadership.activates(epoch, sid, &self.history)?;
         self.committed(Zxid::new(epoch, 0))?;
         if !self.effects_only {
@@ -297,6 +308,7 @@ impl Checks {
         // No disk has the transactions yet, and no server has the id 0.
         const RESTORER: u8 = 0;
         let lost = std::mem::replace(self, Self::new(0, true));
+        self.restored = lost.restored;
         let first = txns.first().map_or(through, |txn| txn.header.zxid);
         self.restored
             .begins(first, lost.history.highest(), sessions)?;
@@ -317,9 +329,14 @@ impl Checks {
         Ok(())
     }
 
+    /// Whether the rules for empty and damaged disks apply to a server.
+    fn knows_its_loss(&self, sid: u8) -> bool {
+        !self.effects_only && !self.replaced_disks.contains(&sid)
+    }
+
     /// A server votes, or answers who does.
     pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> CheckResult {
-        if self.effects_only {
+        if !self.knows_its_loss(sid) {
             return Ok(());
         }
         empty_disk::votes(sid, notification, self.durability.lost())
@@ -327,7 +344,7 @@ impl Checks {
 
     /// A server begins to lead.
     pub(crate) fn leads(&self, sid: u8) -> CheckResult {
-        if self.effects_only {
+        if !self.knows_its_loss(sid) {
             return Ok(());
         }
         empty_disk::leads(sid, self.durability.lost())
@@ -335,7 +352,7 @@ impl Checks {
 
     /// A learner says something to its leader.
     pub(crate) fn says(&self, sid: u8, packet: &Packet) -> CheckResult {
-        if self.effects_only {
+        if !self.knows_its_loss(sid) {
             return Ok(());
         }
         empty_disk::says(sid, packet, self.durability.lost())

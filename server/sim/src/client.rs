@@ -16,6 +16,7 @@ use zk_wire::{SessionId, Xid, Zxid};
 
 use crate::context::Context;
 use crate::invariants::local_sessions::check_read_only;
+use crate::invariants::mutual_exclusion::Heard;
 use crate::invariants::real_time::RealTime;
 use crate::invariants::replies::{Reply, check_read, check_write, is_write};
 use crate::invariants::session_order::SessionOrder;
@@ -28,6 +29,9 @@ use crate::world::Event;
 
 /// The xid of pings.
 const PING_XID: Xid = Xid(-2);
+
+/// The flags of a node that serves as a lock.
+const EPHEMERAL: i32 = 1;
 
 /// How long a client waits for the answer to its first frame, us.
 const CONNECT_PATIENCE_US: Us = 400_000;
@@ -60,6 +64,8 @@ struct Connection {
     server: u8,
     /// Whether the session is settled on it.
     settled: bool,
+    /// Whether the session may have been local to another server when the connection began.
+    was_local: bool,
     /// The number of the first request on it.
     first_xid: Xid,
     /// Requests of the session before it that its numbers do not count: a client may number anew.
@@ -123,9 +129,10 @@ impl Client {
         connection.map(|c| c.server)
     }
 
-    /// Whether it waits for nothing.
+    /// Whether it waits for nothing but pings.
     pub(crate) fn idle(&self) -> bool {
-        let quiet = |c: &Connection| c.settled && c.visit.is_none() && c.pending.is_empty();
+        let only_pings = |c: &Connection| c.pending.iter().all(|p| p.xid == PING_XID);
+        let quiet = |c: &Connection| c.settled && c.visit.is_none() && only_pings(c);
         self.workload.is_done() && self.connection.as_ref().is_some_and(quiet)
     }
 
@@ -189,6 +196,7 @@ impl Client {
 
     /// Closes the connection; what was without an answer stays unknown.
     pub(crate) fn disconnect(&mut self, cx: &mut Context) {
+        cx.checks.locks.disconnected(self.id);
         if let Some(connection) = self.connection.take() {
             cx.net
                 .close(&mut cx.q, &mut cx.dice, connection.stream, End::Dialer);
@@ -230,6 +238,9 @@ impl Client {
             stream,
             server,
             settled: false,
+            was_local: self
+                .session()
+                .is_some_and(|id| cx.checks.local.may_be_local(id)),
             first_xid: Xid(0),
             uncounted: 0,
             pending: VecDeque::new(),
@@ -295,17 +306,31 @@ impl Client {
             return Ok(());
         };
         connection.last_heard = cx.q.now();
-        let (current, frame) = match raw.first() {
-            Some(flag) => (*flag == 1, raw.slice(1..)),
-            None => return Ok(()),
+        let Some([current, sent_at @ ..]) = raw.first_chunk::<9>().copied() else {
+            return Ok(());
         };
+        let (current, frame) = (current == 1, raw.slice(9..));
+        let was_settled = connection.settled;
         if connection.visit.is_some() {
-            self.replied_read_only(cx, frame)
-        } else if connection.settled {
-            self.reply(cx, frame, current)
+            return self.replied_read_only(cx, frame);
+        } else if was_settled {
+            self.reply(cx, frame)?;
         } else {
-            self.settle(cx, frame, current)
+            self.settle(cx, frame, current)?;
         }
+        let Some(session) = self
+            .session
+            .as_ref()
+            .filter(|_| self.server().is_some() && !self.is_visiting())
+        else {
+            return Ok(());
+        };
+        let heard = Heard {
+            session: session.id,
+            timeout_us: session.timeout_us,
+            sent_at: Us::from_le_bytes(sent_at),
+        };
+        cx.checks.locks.heard(self.id, heard, !was_settled)
     }
 
     /// An answer of a server without a quorum: whatever it reads, it must write nothing.
@@ -357,7 +382,7 @@ impl Client {
             if let Some(session) = self.session.take() {
                 // A server without a quorum may not have heard of the session.
                 let behind = cx.params.read_only && !current;
-                let ended = behind || cx.checks.may_be_gone(session.id);
+                let ended = behind || connection.was_local || cx.checks.may_be_gone(session.id);
                 ensure(ended, "session expiry", || {
                     format!(
                         "server {} refuses {}, which nobody closed",
@@ -387,6 +412,7 @@ impl Client {
             }
             // The closeSession that was without an answer is asked again.
             session.closing = false;
+            self.workload.looks = cx.params.looks_after_reconnect;
             return Ok(());
         }
         cx.checks.counts.sessions += 1;
@@ -402,7 +428,7 @@ impl Client {
         Ok(())
     }
 
-    fn reply(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> CheckResult {
+    fn reply(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
         let (Some(session), Some(connection)) = (&mut self.session, &mut self.connection) else {
@@ -444,7 +470,7 @@ impl Client {
         if is_write(&pending.request) {
             self.written(cx, &pending, &reply)
         } else {
-            self.read(cx, &pending, &reply, current)
+            self.read(cx, &pending, &reply)
         }
     }
 
@@ -475,6 +501,11 @@ impl Client {
         }
         if reply.header.err == 0 {
             checks.counts.writes += 1;
+            if let Request::Create { create, .. } = &pending.request
+                && create.flags == EPHEMERAL
+            {
+                checks.locks.acquired(session.id, &create.path);
+            }
             self.has_written = true;
             checks.liveness.wrote(cx.q.now());
         }
@@ -487,20 +518,14 @@ impl Client {
         Ok(())
     }
 
-    fn read(
-        &mut self,
-        cx: &mut Context,
-        pending: &Pending,
-        reply: &Reply,
-        current: bool,
-    ) -> CheckResult {
+    fn read(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> CheckResult {
         let checks = &mut cx.checks;
         checks.counts.reads += 1;
         check_read(&pending.request, reply, &checks.history, &checks.oracle)?;
         let Some(zxid) = reply.zxid() else {
             return Ok(());
         };
-        if current && matches!(pending.request, Request::Sync { .. }) {
+        if matches!(pending.request, Request::Sync { .. }) {
             RealTime::synced(zxid, pending.floor)?;
             if let (Some(session), Some(connection)) = (&self.session, &self.connection) {
                 checks.once.synced(session.id, connection.first_xid, zxid);

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checks::Checks;
+use crate::mistakes::Cloned;
 use crate::net::{Host, Net, StreamId};
 use crate::queue::{Queue, Us};
+use crate::search::Coverage;
 use crate::seed::{Dice, Parameters};
 use crate::trace::Trace;
 use crate::world::Event;
@@ -34,9 +36,19 @@ pub(crate) struct Context {
     pub faults: bool,
     /// The next acknowledgement of a write is followed by a loss of power everywhere.
     pub blackout_armed: bool,
+    /// A machine that runs with the id of another.
+    pub clone: Option<Cloned>,
+    /// What this run has reached, if it is part of a search.
+    pub coverage: Option<Coverage>,
 }
 
 impl Context {
+    /// The id in the `myid` of a machine.
+    pub(crate) fn server_id(&self, machine: u8) -> u8 {
+        let clone = self.clone.filter(|clone| clone.machine == machine);
+        clone.map_or(machine, |clone| clone.id)
+    }
+
     pub(crate) fn now_ms(&self) -> u64 {
         self.q.now() / 1_000
     }

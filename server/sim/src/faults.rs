@@ -48,11 +48,15 @@ pub(crate) enum Fault {
     Transfer,
     /// The same, and one of the servers dies in the middle of it.
     BrokenTransfer,
+    /// The links of one server go down and up several times, at any period.
+    Flap,
+    /// A client only pings for a while.
+    IdleClient,
 }
 
 impl Fault {
     /// All of them; the weights of a run are in this order.
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Kill,
         Self::PowerLoss,
         Self::LeaderLoss,
@@ -71,6 +75,8 @@ impl Fault {
         Self::LongElection,
         Self::Transfer,
         Self::BrokenTransfer,
+        Self::Flap,
+        Self::IdleClient,
     ];
 
     /// Draws one by `weights`.
@@ -117,6 +123,6 @@ mod tests {
         for _ in 0..50 {
             assert_eq!(Fault::draw(&mut dice, &weights), Fault::Pause);
         }
-        assert_eq!(Fault::draw(&mut dice, &[0; 18]), Fault::Kill);
+        assert_eq!(Fault::draw(&mut dice, &[0; Fault::ALL.len()]), Fault::Kill);
     }
 }

@@ -29,14 +29,14 @@ enum Entry {
     Dir,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum DirOp {
     Put(String, Entry),
     Remove(String),
     Rename(String, String),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Dir {
     entries: BTreeMap<String, Entry>,
     durable: BTreeMap<String, Entry>,
@@ -125,7 +125,7 @@ impl Content {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Inode {
     now: Content,
     durable: Content,
@@ -184,7 +184,7 @@ impl Inode {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Disk {
     inodes: BTreeMap<u64, Inode>,
     next: u64,
@@ -274,6 +274,13 @@ impl Disk {
 pub(crate) struct SimFs(Arc<Mutex<Disk>>);
 
 impl SimFs {
+    /// Another disk with the same files, as a snapshot of a volume has them.
+    pub(crate) fn copy(&self) -> Self {
+        let mut disk = self.disk().clone();
+        (disk.locked, disk.fuse, disk.blown) = (BTreeSet::new(), None, false);
+        Self(Arc::new(Mutex::new(disk)))
+    }
+
     pub(crate) fn new() -> Self {
         let mut disk = Disk::default();
         disk.dirs.insert(PathBuf::from("/"), Dir::default());

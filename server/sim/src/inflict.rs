@@ -4,6 +4,7 @@ use crate::disk::Crash;
 use crate::faults::{Fault, absence_us, partition_us};
 use crate::net::Host;
 use crate::queue::Us;
+use crate::workload::Mode;
 use crate::world::{Event, World};
 
 /// All ways between two groups of servers, in both directions.
@@ -71,6 +72,11 @@ impl World {
         let (low, high) = self.cx.params.fault_gap_us;
         let gap = self.cx.dice.between(low, high);
         self.cx.q.after(gap, Event::Fault);
+        self.random_fault();
+    }
+
+    /// Inflicts one of the faults that this run has enabled.
+    pub(crate) fn random_fault(&mut self) {
         if self.cx.q.now() < self.calm_until {
             return;
         }
@@ -182,6 +188,8 @@ impl World {
                 };
                 self.cx.q.after(pause, Event::Kill { sid: which });
             }
+            Fault::Flap => self.flap(between(&[sid], &others)),
+            Fault::IdleClient => self.idle_client(),
             Fault::CutStream => {
                 let cx = &mut self.cx;
                 cx.net.cut_one(&mut cx.q, &mut cx.dice);
@@ -208,6 +216,43 @@ impl World {
             patience_ms,
         };
         self.cx.q.after(0, event);
+    }
+
+    /// Cuts `ways` several times. Connections either stall or are reset each time.
+    fn flap(&mut self, ways: Vec<(Host, Host)>) {
+        let dice = &mut self.cx.dice;
+        let (us, up_us) = (
+            dice.any_scale(10_000, 700_000),
+            dice.any_scale(5_000, 300_000),
+        );
+        let resets = dice.percent(60);
+        for n in 0..dice.between(2, 6) {
+            let (at_us, ways) = (n * (us + up_us), ways.clone());
+            self.cx.q.after(at_us, Event::Cut { ways, us, resets });
+        }
+    }
+
+    /// Begins a partition, which resets the connections through it if `resets`.
+    pub(crate) fn cut(&mut self, ways: Vec<(Host, Host)>, us: Us, resets: bool) {
+        if !self.cx.faults || self.is_quiet {
+            return;
+        }
+        for (from, to) in ways.iter().filter(|_| resets) {
+            self.cx.net.reset_between(&mut self.cx.q, *from, *to);
+        }
+        // After the resets have arrived.
+        self.cx.q.after(1, Event::Partition { ways, us });
+    }
+
+    fn idle_client(&mut self) {
+        let free = self.clients.values().filter(|c| c.workload.is_free());
+        let ids: Vec<u8> = free.map(|client| client.id).collect();
+        let client = self.cx.dice.pick(&ids);
+        if let Some(client) = client.and_then(|id| self.clients.get_mut(&id)) {
+            client.workload.set_mode(Mode::Idle);
+            let us = partition_us(&mut self.cx.dice);
+            self.cx.q.after(us, Event::LookedEnough);
+        }
     }
 
     fn pause(&mut self, sid: u8) {
@@ -260,6 +305,8 @@ impl World {
             | Fault::Transfer
             | Fault::BrokenTransfer
             | Fault::SlowDisk
+            | Fault::Flap
+            | Fault::IdleClient
             | Fault::LagThenBlackout => between(&[sid], others),
         };
         self.partition(ways, us);

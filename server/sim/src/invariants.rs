@@ -20,6 +20,7 @@ pub(crate) mod lasting;
 pub(crate) mod leadership;
 pub(crate) mod liveness;
 pub(crate) mod local_sessions;
+pub(crate) mod mutual_exclusion;
 pub(crate) mod real_time;
 pub(crate) mod replies;
 pub(crate) mod restored;

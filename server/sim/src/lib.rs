@@ -2,8 +2,8 @@
 //!
 //! A [`run_seed`] is single-threaded and deterministic: servers, disks, network and clients are
 //! values, time is a number, chance is one stream from the seed. Servers crash, lose power with
-//! unsynced writes lost or torn, pause, get slow disks; the network delays, partitions, stalls one
-//! way and breaks connections. After each event the invariants are checked, a file each under
+//! unsynced writes lost or torn, pause, get slow disks; the network partitions and flaps, and stalls or
+//! resets single connections (`link_faults.rs`). After each event the invariants are checked, a file each under
 //! `invariants/` with its source. One seed gives one trace, on every machine.
 //!
 //! ```text
@@ -23,10 +23,11 @@
 //! In some runs there are drills in place of faults: one thing at a time happens to an ensemble that is well, mostly
 //! while nobody writes, and what it costs has a bound.
 //!
-//! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup.
+//! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup,
+//! or people make mistakes (`mistakes.rs`). [`search`] continues runs from the situations that few of them reach.
 //!
-//! Left out: disk errors other than crashes, and Apache servers in the ensemble (some servers do not
-//! know how to transfer the leadership, as Apache's do not).
+//! Left out: disk errors other than crashes, and Apache servers in the ensemble (some servers run without
+//! our extensions, as Apache's do).
 
 mod checks;
 mod client;
@@ -38,7 +39,9 @@ mod fs;
 mod inflict;
 mod intake;
 mod invariants;
+mod link_faults;
 mod migration;
+mod mistakes;
 mod net;
 mod oracle;
 mod ports;
@@ -46,6 +49,7 @@ mod queue;
 mod restore;
 mod run;
 mod scenario;
+mod search;
 mod seed;
 mod server;
 mod shell;
@@ -57,4 +61,5 @@ mod world;
 pub use checks::Counts;
 pub use invariants::Violation;
 pub use run::{Report, run_many, run_seed};
+pub use search::{Branch, Path, Searched, search};
 pub use seed::{Operation, RunConfig, STEPS_DEFAULT};

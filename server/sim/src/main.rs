@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::Bugs;
-use zk_sim::{Counts, Operation, Report, RunConfig, STEPS_DEFAULT, run_many, run_seed};
+use zk_sim::{Branch, Counts, Operation, Path, Report, RunConfig, STEPS_DEFAULT, run_many, search};
 
 /// Seeds in which a known mistake must be found.
 const BUG_SEEDS_MAX: u64 = 4000;
@@ -25,6 +25,9 @@ struct Cli {
     /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
+    /// With --seed: continue with other random choices from this event on, as a search prints it.
+    #[arg(long, value_name = "STEP:SEED")]
+    branch: Vec<Branch>,
     /// Print every event.
     #[arg(long)]
     trace: bool,
@@ -43,6 +46,9 @@ struct WorldArgs {
     /// Whether to test planned operations instead of faults. Defaults to the choice of the seed.
     #[arg(long, global = true)]
     drills: Option<bool>,
+    /// Whether there are scripted scenarios of several faults. Defaults to the choice of the seed.
+    #[arg(long, global = true)]
+    scenarios: Option<bool>,
     /// What is done to the ensemble besides the faults. Defaults to the choice of the seed.
     #[arg(long, value_enum, global = true)]
     operation: Option<Operation>,
@@ -84,6 +90,15 @@ enum Job {
         #[arg(long)]
         keep_going: bool,
     },
+    /// Search with coverage guidance. No run may violate an invariant.
+    Search {
+        /// Number of runs.
+        #[arg(long, default_value_t = 1000)]
+        runs: u64,
+        /// Seed of the search.
+        #[arg(long, default_value_t = 1)]
+        from: u64,
+    },
     /// Run with each known bug turned on. Each must be found.
     Bugs,
 }
@@ -106,6 +121,7 @@ impl WorldArgs {
             },
             reconfigs: self.reconfigs,
             drills: self.drills,
+            scenarios: self.scenarios,
             operation: self.operation,
             steps: self.steps,
             bugs,
@@ -126,6 +142,9 @@ impl WorldArgs {
         if let Some(drills) = self.drills {
             command.push_str(&format!(" --drills {drills}"));
         }
+        if let Some(scenarios) = self.scenarios {
+            command.push_str(&format!(" --scenarios {scenarios}"));
+        }
         if let Some(operation) = self.operation.and_then(|o| o.to_possible_value()) {
             command.push_str(&format!(" --operation {}", operation.get_name()));
         }
@@ -143,6 +162,7 @@ fn main() -> Result<ExitCode> {
     let cli = Cli::parse();
     let ok = match (&cli.job, cli.seed) {
         (Some(Job::Bugs), _) => find_bugs(&cli.world)?,
+        (Some(Job::Search { runs, from }), _) => guided(&cli.world, *from, *runs)?,
         (
             Some(Job::Run {
                 seeds,
@@ -152,7 +172,7 @@ fn main() -> Result<ExitCode> {
             _,
         ) => many(&cli.world, *from, *seeds, *keep_going)?,
         (None, Some(seed)) => one(&cli, seed)?,
-        (None, None) => bail!("nothing to do: give --seed N, or the command run or bugs"),
+        (None, None) => bail!("nothing to do: give --seed N, or the command run, search or bugs"),
     };
     Ok(if ok {
         ExitCode::SUCCESS
@@ -162,23 +182,25 @@ fn main() -> Result<ExitCode> {
 }
 
 fn one(cli: &Cli, seed: u64) -> Result<bool> {
-    println!("{}", cli.world.replay(seed));
-    let report = run_seed(&RunConfig {
+    let config = RunConfig {
         seed,
         ..cli.world.config(cli.trace)?
-    });
+    };
+    let branches = cli.branch.clone();
+    let report = Path { config, branches }.run();
     println!("trace {:016x}", report.trace_hash);
     print_counts(&report.counts, report.virtual_us);
-    Ok(judge(&report, &cli.world))
+    Ok(judge(&report, &cli.world, &cli.branch))
 }
 
 /// Prints a violation with the command that repeats it; tells whether there is none.
-fn judge(report: &Report, world: &WorldArgs) -> bool {
+fn judge(report: &Report, world: &WorldArgs, branches: &[Branch]) -> bool {
     let Some(violation) = &report.violation else {
         return true;
     };
     println!("\nVIOLATION in seed {}: {violation}", report.seed);
-    println!("replay: {}", world.replay(report.seed));
+    let branches: String = branches.iter().map(|b| format!(" --branch {b}")).collect();
+    println!("replay: {}{branches}", world.replay(report.seed));
     false
 }
 
@@ -194,7 +216,7 @@ fn many(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bo
         counts.add(&report.counts);
         virtual_us += report.virtual_us;
         slowest = slowest.max((report.took, report.seed));
-        if !judge(report, world) {
+        if !judge(report, world, &[]) {
             bad += 1;
             return keep_going;
         }
@@ -213,6 +235,29 @@ fn many(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bo
         slowest.0.as_secs_f64()
     );
     Ok(bad == 0)
+}
+
+fn guided(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
+    let config = RunConfig {
+        seed,
+        ..world.config(false)?
+    };
+    let start = Instant::now();
+    let searched = search(&config, runs, world.threads.max(1));
+    println!(
+        "the search reached {} situations in {} runs, {:.1} s",
+        searched.situations,
+        searched.runs,
+        start.elapsed().as_secs_f64()
+    );
+    Ok(searched.found.is_none_or(|(path, report)| {
+        let world = WorldArgs {
+            steps: path.config.steps,
+            drills: path.config.drills,
+            ..world.clone()
+        };
+        judge(&report, &world, &path.branches)
+    }))
 }
 
 fn find_bugs(world: &WorldArgs) -> Result<bool> {
@@ -287,7 +332,7 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         counts.holds_ended,
     );
     println!(
-        "votes moved in migrations {}; restores {}",
-        counts.votes_moved, counts.restores
+        "votes moved in migrations {}; restores {}; mistakes of operators {}",
+        counts.votes_moved, counts.restores, counts.mistakes
     );
 }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use crate::link_faults::LinkFaults;
 use crate::queue::{Queue, Us};
 use crate::seed::Dice;
 use crate::world::Event;
@@ -55,6 +56,8 @@ pub(crate) enum Piece {
 struct Side {
     host: Host,
     open: bool,
+    /// Until then this side, if it is closed, answers data with no reset.
+    mute_until: Us,
     /// When the last piece under way to this side arrives.
     last_at: Us,
     /// Pieces to this side that wait for a partition to heal.
@@ -80,6 +83,7 @@ impl Stream {
 #[derive(Debug)]
 pub(crate) struct Net {
     delay_us: (Us, Us),
+    pub faults: LinkFaults,
     next: u64,
     streams: BTreeMap<StreamId, Stream>,
     /// How many partitions block the way from the first to the second.
@@ -95,6 +99,7 @@ impl Net {
     pub(crate) fn new(delay_us: (Us, Us)) -> Self {
         Self {
             delay_us,
+            faults: LinkFaults::default(),
             next: 0,
             streams: BTreeMap::new(),
             blocked: BTreeMap::new(),
@@ -172,6 +177,7 @@ impl Net {
         let side = |host| Side {
             host,
             open: true,
+            mute_until: 0,
             last_at: 0,
             stalled: VecDeque::new(),
         };
@@ -192,13 +198,52 @@ impl Net {
         from: End,
         data: Bytes,
     ) {
-        let open = self
-            .streams
-            .get_mut(&id)
-            .is_some_and(|stream| stream.side(from).open);
-        if open {
-            self.transmit(q, dice, id, from.other(), Piece::Data(data));
+        let Some(stream) = self.streams.get_mut(&id) else {
+            return;
+        };
+        if !stream.side(from).open {
+            return;
         }
+        let has_client = matches!(stream.dialer.host, Host::Client(_));
+        let mishap = self.faults.mishap(dice, has_client);
+        let receiver = stream.side(from.other());
+        receiver.last_at = receiver.last_at.max(q.now() + mishap.stall_us);
+        self.transmit(q, dice, id, from.other(), Piece::Data(data));
+        if let Some(after_us) = mishap.reset_us {
+            self.reset(q, id, from, after_us);
+        }
+    }
+
+    /// Breaks a stream. The side `first` sees that after `first_us`, and the other one after `second_us`.
+    fn reset(
+        &mut self,
+        q: &mut Queue<Event>,
+        id: StreamId,
+        first: End,
+        (first_us, second_us): (Us, Us),
+    ) {
+        if let Some(stream) = self.streams.get_mut(&id) {
+            stream.side(first).mute_until = q.now() + second_us;
+        }
+        for (to, after_us) in [(first, first_us), (first.other(), second_us)] {
+            let (stream, piece) = (id, Piece::Fin);
+            q.after(after_us, Event::Arrive { stream, to, piece });
+        }
+    }
+
+    /// Resets all streams from one machine to another, at both ends at once.
+    pub(crate) fn reset_between(&mut self, q: &mut Queue<Event>, from: Host, to: Host) {
+        for (id, end) in self.ends_of(from) {
+            if self.host(id, end.other()) == Some(to) {
+                self.reset(q, id, end, (0, 0));
+            }
+        }
+    }
+
+    /// Whether the other side of a stream has closed it, so that what arrives is late.
+    pub(crate) fn is_abandoned(&self, id: StreamId) -> bool {
+        let stream = self.streams.get(&id);
+        stream.is_none_or(|stream| !stream.dialer.open || !stream.acceptor.open)
     }
 
     /// Closes the side `from` after what it has sent.
@@ -300,7 +345,7 @@ impl Net {
         let host = side.host;
         if !side.open {
             // A reset answers, when there is somebody to hear it.
-            if from_open && matches!(piece, Piece::Data(_)) {
+            if from_open && matches!(piece, Piece::Data(_)) && side.mute_until <= q.now() {
                 self.transmit(q, dice, id, to.other(), Piece::Fin);
             } else if !from_open {
                 self.streams.remove(&id);
@@ -360,19 +405,11 @@ impl Net {
     pub(crate) fn cut_one(&mut self, q: &mut Queue<Event>, dice: &mut Dice) {
         let ids: Vec<StreamId> = self.streams.keys().copied().collect();
         let Some(id) = dice.pick(&ids) else { return };
-        let (first, second) = if dice.percent(50) {
-            (End::Dialer, End::Acceptor)
-        } else {
-            (End::Acceptor, End::Dialer)
-        };
+        let first = dice
+            .pick(&[End::Dialer, End::Acceptor])
+            .unwrap_or(End::Dialer);
         let later = dice.between(0, 300_000);
-        let fin = |to| Event::Arrive {
-            stream: id,
-            to,
-            piece: Piece::Fin,
-        };
-        q.after(0, fin(first));
-        q.after(later, fin(second));
+        self.reset(q, id, first, (0, later));
     }
 
     // ---- the election port ----
@@ -406,7 +443,7 @@ impl Net {
         }
         if let Some(message) = self.mail.remove(&(from, to)) {
             self.mail_sent.insert((from, to), message.clone());
-            let delay = self.delay(dice);
+            let delay = self.delay(dice) + self.faults.mail_delay_us(dice);
             q.after(delay, Event::MailArrive { from, to, message });
         }
     }

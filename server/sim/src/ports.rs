@@ -1,18 +1,20 @@
 //! The sockets of a process: which stream is which connection of the core, and what comes in.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use bytes::{Bytes, BytesMut};
 use zk_core::{ClientFrame, ConnId, Input, LinkId, NONCE_LEN, Output};
 use zk_wire::client::ConnectRequest;
 use zk_wire::quorum::{From as Side, Packet};
-use zk_wire::{SessionId, Sid};
+use zk_wire::{SessionId, Sid, Zxid};
 
 use crate::context::Context;
 use crate::intake::{FIELD_LEN_MAX, Incoming, Intake};
 use crate::invariants::{CheckResult, Violation};
 use crate::net::{End, Host, Piece, StreamId};
 use crate::queue::Us;
+use crate::search::Arrival;
 use crate::server::Server;
 use crate::world::Event;
 
@@ -59,6 +61,7 @@ pub(crate) struct Dial {
     pub incarnation: u64,
     pub link: LinkId,
     pub leader: Sid,
+    pub via_master: bool,
     pub until: Us,
 }
 
@@ -112,8 +115,7 @@ impl Server {
         if !process.ports.dialing.contains(&link) {
             return Ok(());
         }
-        let observes = self.sid > cx.params.servers && cx.params.observers > 0;
-        let (leader, is_open) = if observes && cx.params.observer_masters {
+        let (leader, is_open) = if dial.via_master {
             let masters: Vec<u8> = cx.masters.iter().copied().collect();
             let master = cx.dice.pick(&masters);
             (master.unwrap_or(0), master.is_some())
@@ -249,6 +251,7 @@ impl Server {
                 let frame = ClientFrame::decode(bytes, FIELD_LEN_MAX)
                     .map_err(|e| broken("a client frame", &e))?;
                 let conn = *conn;
+                self.cover(cx, stream, Arrival::from_client(&frame));
                 return self.run(cx, |peer, now, out| {
                     match peer.read_shared(now.mono, conn, &frame) {
                         Some(read) => out.push(Output::ToClient {
@@ -289,11 +292,15 @@ impl Server {
                 return Ok(());
             };
             let now_ms = cx.clock_ms(self.sid);
-            if let Packet::PingReply { touched, .. } = &packet {
+            // The touches of a renewal, with zxid 0, may be shorter than the session's timeout.
+            if let Packet::PingReply { touched, zxid } = &packet
+                && *zxid != Zxid::ZERO
+            {
                 for (session, _) in touched {
                     cx.checks.expiry.hears(self.sid, *session, now_ms);
                 }
             }
+            self.cover(cx, stream, Arrival::FromLearner(discriminant(&packet)));
             self.run(cx, |peer, now, out| {
                 peer.handle(now, Input::LearnerPacket { link, packet }, out);
             })?;
@@ -315,7 +322,10 @@ impl Server {
                 .map_err(|e| broken("what a leader sends", &e))?;
             let input = match incoming {
                 None => return Ok(()),
-                Some(Incoming::Packet(packet)) => Input::LeaderPacket { link, packet },
+                Some(Incoming::Packet(packet)) => {
+                    self.cover(cx, stream, Arrival::FromLeader(discriminant(&packet)));
+                    Input::LeaderPacket { link, packet }
+                }
                 Some(Incoming::Snapshot { zxid, database }) => {
                     cx.checks.total_order.starts_at(self.sid, zxid);
                     let digest = database.digest();

@@ -52,6 +52,11 @@ impl<E> Queue<E> {
         }
     }
 
+    /// Removes the events for which `is_lost` is true.
+    pub(crate) fn discard(&mut self, is_lost: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| !is_lost(event));
+    }
+
     /// Takes the next event and moves the clock to it.
     pub(crate) fn pop(&mut self) -> Option<E> {
         let ((at, _), event) = self.events.pop_first()?;

@@ -32,8 +32,11 @@ pub struct Report {
 /// Runs one seed.
 #[must_use]
 pub fn run_seed(config: &RunConfig) -> Report {
+    run_world(&mut World::new(config), config.seed)
+}
+
+pub(crate) fn run_world(world: &mut World, seed: u64) -> Report {
     let start = Instant::now();
-    let mut world = World::new(config);
     // A broken assertion in the core is a finding like any other.
     let outcome = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match outcome {
@@ -44,7 +47,7 @@ pub fn run_seed(config: &RunConfig) -> Report {
         }),
     };
     Report {
-        seed: config.seed,
+        seed,
         violation,
         counts: world.cx.checks.counts,
         virtual_us: world.cx.q.now(),

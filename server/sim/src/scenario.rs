@@ -21,6 +21,9 @@ impl World {
         }
         let gap = self.scenario_dice.between(700_000, 2_500_000);
         self.cx.q.after(gap, Event::Scenario);
+        if self.is_quiet {
+            return;
+        }
         let sids = self.sids();
         let Some(leader) = self.leader() else {
             return;
@@ -72,7 +75,7 @@ impl World {
             self.cx.q.after(lag, Event::Look { at: sid });
             self.cx.q.after(farewell + LOOK_US, Event::LookedEnough);
         }
-        self.cx.q.after(lag, Event::Cut { ways, us });
+        self.cx.q.after(lag, Event::Partition { ways, us });
         self.cx.q.after(goes, Event::LeaderGoes { dies });
     }
 
@@ -97,10 +100,10 @@ impl World {
         }
     }
 
-    /// Who only looked does anything again.
+    /// Clients that only looked or were idle do anything again.
     pub(crate) fn looked_enough(&mut self) {
         for client in self.clients.values_mut() {
-            if client.workload.mode() == Mode::Look {
+            if matches!(client.workload.mode(), Mode::Look | Mode::Idle) {
                 client.workload.set_mode(Mode::Random);
             }
         }

@@ -9,6 +9,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
 use zk_core::Bugs;
 
+use crate::link_faults::LinkFaults;
+
 /// The only source of chance in a run.
 #[derive(Debug)]
 pub(crate) struct Dice(ChaCha8Rng);
@@ -22,6 +24,12 @@ impl Dice {
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         debug_assert!(low <= high, "{low}..={high}");
         low + self.0.next_u64() % (high - low + 1)
+    }
+
+    /// A number in `low..=high`, in which each doubling is equally likely.
+    pub(crate) fn any_scale(&mut self, low: u64, high: u64) -> u64 {
+        let from = low << self.between(0, u64::from((high / low).ilog2()));
+        self.between(from, high.min(from * 2))
     }
 
     /// A number in `0..n`; 0 when `n` is 0.
@@ -55,6 +63,8 @@ pub enum Operation {
     Migration,
     /// The ensemble is lost, and restored from a backup.
     Restore,
+    /// People make mistakes: they restore one member, put back an old copy of a disk, or clone a machine.
+    Mistakes,
 }
 
 /// What the caller asks of a run.
@@ -68,6 +78,8 @@ pub struct RunConfig {
     pub reconfigs: Option<bool>,
     /// Whether there are drills in place of faults; `None` lets the seed decide.
     pub drills: Option<bool>,
+    /// Whether there are scripted scenarios of several faults; `None` lets the seed decide.
+    pub scenarios: Option<bool>,
     /// `None` lets the seed decide.
     pub operation: Option<Operation>,
     /// Events until the faults end.
@@ -102,11 +114,14 @@ const OBSERVER_MASTERS: u64 = 0x6d61_7374_6572_7321;
 /// The same for what servers differ in, and for scenarios of several faults.
 const SCENARIOS: u64 = 0x7374_6f72_6965_1ad0;
 
+/// The same for faults of single connections, and for how clients behave.
+const LINK_FAULTS: u64 = 0x6c69_6e6b_7320_6c6f;
+
 /// The same for faults of disks.
 const DISK_FAULTS: u64 = 0x6469_736b_7320_6c6f;
 
-/// Ranges of one run. Each seed favours other faults, so that some runs are nearly quiet and others
-/// are dominated by one kind of fault.
+/// Ranges of one run. Each seed enables its own subset of the faults (swarm testing), so that rare combinations are not
+/// drowned by the others.
 #[derive(Debug, Clone)]
 pub(crate) struct Parameters {
     pub servers: u8,
@@ -123,6 +138,9 @@ pub(crate) struct Parameters {
     pub fault_gap_us: (u64, u64),
     /// Weights of the faults, in the order of [`crate::faults::Fault::ALL`].
     pub fault_weights: Vec<u64>,
+    pub link_faults: LinkFaults,
+    /// Requests after a reconnect with which a client only checks what became of its writes.
+    pub looks_after_reconnect: u32,
     /// Whether the members change.
     pub reconfigs: bool,
     /// Servers that are no members at first.
@@ -149,7 +167,7 @@ pub(crate) struct Parameters {
     pub observer_masters: bool,
     /// ms that pass in a second by the clock of a server, where it is not 1,000.
     pub clock_rates: BTreeMap<u8, u64>,
-    /// Servers that know nothing of transferring the leadership, as Apache's do not.
+    /// Servers without our extensions, like Apache's.
     pub without_transfer: BTreeSet<u8>,
     /// Whether servers lose their clients to others and come back as the leader goes.
     pub scenarios: bool,
@@ -197,11 +215,15 @@ impl Parameters {
             }
             0..10 if is_free => Operation::Migration,
             10..16 if is_free => Operation::Restore,
+            16..24 if is_free => Operation::Mistakes,
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
         if operation == Operation::None {
             return self;
+        }
+        if operation == Operation::Mistakes {
+            return self.for_mistakes();
         }
         let migrates = operation == Operation::Migration;
         let without_transfer = match migrates && dice.percent(50) {
@@ -216,6 +238,22 @@ impl Parameters {
             first_version: false,
             observers: 0,
             disk_faults: false,
+            ..self
+        }
+    }
+
+    /// Static members with our extensions, and a spare machine for a clone. No epoch ends by itself, because a clone or
+    /// an old copy is harmless only while the leader stays.
+    fn for_mistakes(self) -> Self {
+        Self {
+            operation: Operation::Mistakes,
+            spares: 1,
+            without_transfer: BTreeSet::new(),
+            reconfigs: false,
+            first_version: false,
+            observers: 0,
+            disk_faults: false,
+            roll_over_at: u32::MAX,
             ..self
         }
     }
@@ -247,6 +285,7 @@ impl Parameters {
             first_version: false,
             disk_faults: false,
             scenarios: false,
+            link_faults: LinkFaults::default(),
             ..self
         }
     }
@@ -284,13 +323,16 @@ impl Parameters {
             true => Self::some_servers(&mut scenarios, 9, 40),
             false => BTreeSet::new(),
         };
-        let tells = scenarios.percent(40);
+        let tells = config.scenarios.unwrap_or(scenarios.percent(40));
         let wide_workload = scenarios.percent(60);
         let log_diffs = !tells || scenarios.percent(50);
         // Without the log, what memory lacks takes a snapshot.
         let history_len = if log_diffs { history_len } else { 5 };
         let (drills, heartbeat_timeout_ms) = Self::draw_drills(config);
-        let gap = dice.pick(&[150_000, 400_000, 1_000_000]).unwrap_or(400_000);
+        let gap = dice
+            .pick(&[150_000, 400_000, 1_000_000, 2_500_000])
+            .unwrap_or(400_000);
+        let mut links = Dice::new(config.seed ^ LINK_FAULTS);
         Self {
             servers,
             clients: u8::try_from(dice.between(2, 4)).unwrap_or(2),
@@ -310,8 +352,10 @@ impl Parameters {
             fault_gap_us: (gap / 4, gap * 2),
             fault_weights: crate::faults::Fault::ALL
                 .iter()
-                .map(|_| dice.pick(&[0, 1, 1, 2, 5]).unwrap_or(1))
+                .map(|_| dice.pick(&[0, 0, 0, 1, 2, 5]).unwrap_or(1))
                 .collect(),
+            link_faults: LinkFaults::draw(&mut links),
+            looks_after_reconnect: links.pick(&[0, 0, 10, 40]).unwrap_or(0),
             local_sessions,
             numbers_anew: Dice::new(config.seed ^ NUMBERS).percent(25),
             read_only,
@@ -342,6 +386,15 @@ impl Parameters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_and_long_durations_are_both_common() {
+        let mut dice = Dice::new(1);
+        let all: Vec<u64> = (0..1000).map(|_| dice.any_scale(10, 10_000)).collect();
+        assert!(all.iter().all(|n| (10..=10_000).contains(n)));
+        assert!(all.iter().filter(|n| **n < 100).count() > 250);
+        assert!(all.iter().filter(|n| **n > 1_000).count() > 250);
+    }
 
     #[test]
     fn one_seed_gives_one_stream() {

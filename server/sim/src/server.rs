@@ -12,8 +12,8 @@ use zk_core::{
     ReconfigSettings, SessionKinds,
 };
 use zk_storage::Storage;
-use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role, ServerSpec};
+use zk_wire::{Sid, Zxid};
 
 use crate::context::Context;
 use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without};
@@ -27,7 +27,7 @@ use crate::snapshots::Snapshots;
 use crate::world::Event;
 
 /// The wall clock at the start of a run, ms since the Unix epoch.
-const WALL_START_MS: i64 = 1_700_000_000_000;
+pub(crate) const WALL_START_MS: i64 = 1_800_000_000_000;
 
 /// The process of a server.
 pub(crate) struct Process {
@@ -57,7 +57,7 @@ pub(crate) struct Server {
     /// This machine's monotonic clock ahead of the world's, ms.
     mono_offset_ms: u64,
     /// This machine's wall clock ahead of the world's, ms.
-    wall_offset_ms: i64,
+    pub wall_offset_ms: i64,
 }
 
 /// What the file of a server says before anything was reconfigured: the first voters and observers,
@@ -65,7 +65,7 @@ pub(crate) struct Server {
 fn membership(cx: &Context, sid: u8) -> Membership {
     let voters = cx.params.servers;
     let first = voters + cx.params.observers;
-    let servers = if sid <= first || cx.params.operation == Operation::Migration {
+    let servers = if sid <= first || cx.params.operation != Operation::None {
         first
     } else {
         cx.params.all_servers()
@@ -102,7 +102,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
     let tick_ms = cx.params.tick_ms;
     let times = |n: u64| i32::try_from(tick_ms * n).unwrap_or(i32::MAX);
     PeerConfig {
-        sid: Sid(i64::from(sid)),
+        sid: Sid(i64::from(cx.server_id(sid))),
         membership: Some(committed),
         joining: migrates.then_some(Role::Participant),
         proposed,
@@ -122,7 +122,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             ..HistoryLimits::default()
         },
         // As a clock would: never the same at two starts.
-        seed: cx.now_ms() + incarnation * 1_000_003 + 1,
+        seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
         auth: AuthSettings {
             skip_acl: cx.params.reconfigs,
             ..AuthSettings::default()
@@ -140,6 +140,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
         roll_over_at: cx.params.roll_over_at,
         observer_masters: cx.params.observer_masters,
         transfer: !cx.params.without_transfer.contains(&sid),
+        like_apache: cx.params.without_transfer.contains(&sid),
         hold: HoldSettings {
             time_max_ms: cx.params.hold_ms,
             ..HoldSettings::default()
@@ -210,13 +211,17 @@ impl Server {
         let checks = &mut cx.checks;
         checks.epochs.accepted(self.sid, accepted)?;
         checks.epochs.current(self.sid, current)?;
-        checks
-            .durability
-            .recovered(self.sid, end, &checks.history)?;
-        checks.history.set_log_end(self.sid, end);
-        checks
-            .history
-            .digest_is(self.sid, end, recovery.database.digest())?;
+        // A backup that was restored by mistake is no part of the history.
+        if checks.replaced_disks.contains(&self.sid)
+            && checks.history.txn(checks.history.real(end)).is_none()
+        {
+            checks.history.set_log_end(self.sid, Zxid::ZERO);
+        } else {
+            let history = &mut checks.history;
+            checks.durability.recovered(self.sid, end, history)?;
+            history.set_log_end(self.sid, end);
+            history.digest_is(self.sid, end, recovery.database.digest())?;
+        }
         checks.total_order.starts_at(self.sid, end);
         let now = self.now(cx);
         cx.trace.note(
@@ -360,7 +365,9 @@ impl Server {
             | Event::BackUp
             | Event::Restore
             | Event::Drill(_)
+            | Event::Mistake(_)
             | Event::Cut { .. }
+            | Event::Partition { .. }
             | Event::Look { .. }
             | Event::LookedEnough
             | Event::LeaderGoes { .. }
@@ -388,8 +395,9 @@ impl Server {
         let writes = out
             .iter()
             .any(|o| matches!(o, zk_core::Output::Disk { .. }));
-        if cx.checks.durability.lost().contains(&sid) && !writes && process.is_in_sync(cx) {
+        if cx.checks.durability.lost().contains(&sid) && !writes && process.is_in_sync(cx, sid) {
             cx.checks.durability.found_again(sid);
+            cx.checks.replaced_disks.remove(&sid);
         }
         process.carry_out(cx, sid, incarnation, out)?;
         process.kick_disk(cx, sid, incarnation)?;
@@ -433,11 +441,13 @@ impl Server {
 
 impl Process {
     /// Whether everything that a leader sent is on disk.
-    fn is_in_sync(&self, cx: &Context) -> bool {
+    fn is_in_sync(&self, cx: &Context, sid: u8) -> bool {
         let status = self.peer.status();
         let nothing = !cx.checks.history.is_there_before(status.epoch);
         let has_some = nothing || status.zxid_logged > zk_wire::Zxid::ZERO;
-        self.disk.is_idle() && status.has_vote && has_some
+        // A server cannot tell that its disk was replaced by another one with data.
+        let is_known = status.serving || !cx.checks.replaced_disks.contains(&sid);
+        self.disk.is_idle() && status.has_vote && has_some && is_known
     }
 
     fn schedule_tick(&mut self, cx: &mut Context, sid: u8, incarnation: u64, offset_ms: u64) {

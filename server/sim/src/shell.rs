@@ -79,6 +79,7 @@ impl Process {
                 Output::DialLeader {
                     link,
                     leader,
+                    via_master,
                     patience_ms,
                 } => {
                     self.ports.dialing.insert(link);
@@ -87,6 +88,7 @@ impl Process {
                         incarnation,
                         link,
                         leader,
+                        via_master,
                         until: cx.q.now() + patience_ms.min(DIAL_MAX_MS) * 1_000,
                     };
                     let pause = cx.dice.between(100, 3_000);
@@ -211,7 +213,9 @@ impl Process {
         }
         let stream = self.ports.links.get(&link).copied();
         cx.checks.says(sid, packet)?;
-        if let (Packet::PingReply { touched, .. }, Some(stream)) = (packet, stream)
+        // Replies to probes and the touches of renewals have no zxid of a transaction.
+        if let (Packet::PingReply { touched, zxid }, Some(stream)) = (packet, stream)
+            && zxid.to_wire() > 0
             && matches!(
                 self.ports.streams.get(&stream),
                 Some(Attached::Leader { .. })
@@ -310,9 +314,9 @@ impl Process {
             let pause = cx.dice.between(0, 3_000);
             cx.q.after(pause, Event::Blackout);
         }
-        // One byte of ours in front tells the client's side whether this server is up to date.
-        let mut bytes = Vec::with_capacity(frame.len() + 1);
-        bytes.push(u8::from(cx.checks.is_current(sid)));
+        // The invariants on the client's side need to know whether this server is up to date, and when it sent.
+        let mut bytes = vec![u8::from(cx.checks.is_current(sid))];
+        bytes.extend_from_slice(&cx.q.now().to_le_bytes());
         bytes.extend_from_slice(frame);
         let bytes = Bytes::from(bytes);
         cx.net
@@ -329,8 +333,9 @@ impl Process {
             *session = Some(response.session);
             let timeout_ms = u64::try_from(response.timeout_ms).unwrap_or(0);
             cx.checks.local.answered(response.session, timeout_ms);
-            let now_ms = cx.clock_ms(sid);
-            cx.checks.expiry.hears(sid, response.session, now_ms);
+            // The response may have waited for a lease, which lets it leave up to a fifth of the timeout after the touch.
+            let touched_ms = cx.clock_ms(sid).saturating_sub(timeout_ms / 5);
+            cx.checks.expiry.hears(sid, response.session, touched_ms);
         }
     }
 
@@ -382,7 +387,16 @@ impl Process {
                     "server {sid} finds digest {found:#x} at {zxid}, its leader {expected:#x}"
                 ),
             }),
-            PeerEvent::Outvoted { .. } | PeerEvent::NobodyIsRight { .. } => Err(Violation {
+            PeerEvent::Outvoted { .. } | PeerEvent::ForeignHistory
+                if cx.checks.replaced_disks.contains(&sid) =>
+            {
+                Ok(())
+            }
+            PeerEvent::DuplicateId { .. } if cx.server_id(sid) != sid => Ok(()),
+            PeerEvent::Outvoted { .. }
+            | PeerEvent::NobodyIsRight { .. }
+            | PeerEvent::ForeignHistory
+            | PeerEvent::DuplicateId { .. } => Err(Violation {
                 invariant: "agreement",
                 detail: format!("server {sid} says {text}"),
             }),
@@ -438,6 +452,7 @@ impl Process {
             | PeerEvent::Audited(_)
             | PeerEvent::ReadOnly { .. }
             | PeerEvent::Formed
+            | PeerEvent::StartsRestored
             | PeerEvent::FormRefused { .. }
             | PeerEvent::TransferFailed { .. }
             | PeerEvent::TransferRefused { .. } => Ok(()),

@@ -25,6 +25,8 @@ pub(crate) enum Mode {
     Random,
     /// The same, but that it only looks.
     Look,
+    /// Nothing but pings, for a while.
+    Idle,
     /// Nothing but pings.
     Quiet,
     /// What it was given, then nothing.
@@ -42,12 +44,15 @@ pub(crate) struct Workload {
     reconfigs: Option<u8>,
     /// Whether it sets ACLs, uses containers and watches for good.
     wide: bool,
+    /// The next requests that only sync and read.
+    pub looks: u32,
 }
 
 impl Workload {
     pub(crate) fn random(wide: bool) -> Self {
         Self {
             wide,
+            looks: 0,
             mode: Mode::Random,
             script: VecDeque::new(),
             roots: ["/w", "/w/q", "/w/m0", "/w/m1"]
@@ -74,6 +79,7 @@ impl Workload {
             roots: VecDeque::new(),
             reconfigs: None,
             wide: false,
+            looks: 0,
         }
     }
 
@@ -87,7 +93,7 @@ impl Workload {
 
     pub(crate) fn is_done(&self) -> bool {
         match self.mode {
-            Mode::Random | Mode::Look => false,
+            Mode::Random | Mode::Look | Mode::Idle => false,
             Mode::Quiet => true,
             Mode::Script => self.script.is_empty(),
         }
@@ -109,7 +115,11 @@ impl Workload {
         watched: usize,
     ) -> Option<Request> {
         match self.mode {
-            Mode::Quiet => None,
+            Mode::Quiet | Mode::Idle => None,
+            Mode::Random if self.looks > 0 && self.is_free() => {
+                self.looks -= 1;
+                Some(look(dice))
+            }
             Mode::Look => Some(look(dice)),
             Mode::Script => self.script.pop_front(),
             Mode::Random if self.reconfigs.is_some() => {

@@ -19,10 +19,13 @@ use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::Expected;
 use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{CheckResult, Violation, ensure};
+use crate::link_faults::LinkFaults;
 use crate::migration::Vacancy;
+use crate::mistakes::Mistake;
 use crate::net::{End, Host, Net, Piece, StreamId};
 use crate::ports::Dial;
 use crate::queue::{Queue, Us};
+use crate::search::Branch;
 use crate::seed::{Dice, Operation, Parameters, RunConfig};
 use crate::server::Server;
 use crate::trace::Trace;
@@ -107,8 +110,16 @@ pub(crate) enum Event {
     Restore,
     /// The next part of a drill is due.
     Drill(Step),
+    /// The next step of an operator's mistake is due.
+    Mistake(Mistake),
+    /// A partition begins, perhaps with a reset of the connections through it.
+    Cut {
+        ways: Vec<(Host, Host)>,
+        us: Us,
+        resets: bool,
+    },
     /// A partition begins.
-    Cut { ways: Vec<(Host, Host)>, us: Us },
+    Partition { ways: Vec<(Host, Host)>, us: Us },
     /// The clients of a server only look from here on.
     Look { at: u8 },
     /// They do anything again.
@@ -142,6 +153,10 @@ pub(crate) struct World {
     pub(crate) scenario_dice: Dice,
     /// Until then a scenario runs, and no other fault happens.
     pub(crate) calm_until: Us,
+    /// True while an operator's mistake needs a healthy ensemble, and no fault or scenario begins.
+    pub(crate) is_quiet: bool,
+    /// The points at which this run leaves the course of its seed, the last one first.
+    pub(crate) branches: Vec<Branch>,
     pub(crate) operation_dice: Dice,
     /// The id whose vote is moving.
     pub(crate) vacancy: Option<Vacancy>,
@@ -169,7 +184,10 @@ impl World {
             slow_disks: BTreeMap::new(),
             faults: true,
             blackout_armed: false,
+            clone: None,
+            coverage: None,
         };
+        cx.net.faults = cx.params.link_faults;
         let local_sessions = cx.params.local_sessions;
         cx.checks.sessions_begin_locally(local_sessions);
         let numbers_anew = cx.params.numbers_anew;
@@ -181,7 +199,9 @@ impl World {
         let wide = cx.params.wide_workload;
         let mut clients: BTreeMap<u8, Client> = (1..=cx.params.clients)
             .map(|id| {
-                let timeout = i32::try_from(cx.dice.between(400, 1_600)).unwrap_or(400);
+                // The shortest timeout that servers grant is two ticks.
+                let shortest = if id == 2 { 2 * cx.params.tick_ms } else { 400 };
+                let timeout = i32::try_from(cx.dice.any_scale(shortest, 1_600)).unwrap_or(400);
                 (id, Client::new(id, timeout, Workload::random(wide), None))
             })
             .collect();
@@ -199,6 +219,8 @@ impl World {
             partitions: Vec::new(),
             scenario_dice: Parameters::scenario_dice(config.seed),
             calm_until: 0,
+            is_quiet: false,
+            branches: Vec::new(),
             operation_dice: Parameters::operation_dice(config.seed),
             vacancy: None,
             backup: None,
@@ -235,8 +257,13 @@ impl World {
             Operation::None => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => self.cx.q.after(first_us, Event::BackUp),
+            Operation::Mistakes => self.plan_mistakes(first_us),
         }
         while self.cx.checks.counts.steps < self.steps && self.cx.q.now() < FAULTS_MAX_US {
+            self.take_branch();
+            self.step()?;
+        }
+        while self.is_quiet {
             self.step()?;
         }
         self.heal();
@@ -288,6 +315,7 @@ impl World {
         self.cx.checks.failover.expect(Expected::Anything);
         self.cx.blackout_armed = false;
         self.cx.slow_disks.clear();
+        self.cx.net.faults = LinkFaults::default();
         for ways in std::mem::take(&mut self.partitions) {
             self.unblock(&ways);
         }
@@ -314,6 +342,11 @@ impl World {
             client.workload.set_mode(Mode::Quiet);
         }
         self.pass(REST_US)?;
+        // With a leader like Apache's, pings cause barrier transactions. A client may be creating its session.
+        let end = self.cx.q.now() + RECOVERY_MAX_US;
+        while !(self.is_in_sync() && self.check_sessions().is_ok()) && self.cx.q.now() < end {
+            self.step()?;
+        }
         let last = self.cx.checks.history.last_committed();
         let at_rest: Vec<AtRest> = self
             .servers
@@ -336,14 +369,29 @@ impl World {
         let acked = self.cx.checks.real_time.floor();
         convergence::check(&at_rest, acked, &self.cx.checks.history)?;
         convergence::check_session_tables(&at_rest, &self.cx.checks.oracle)?;
-        let alive: BTreeSet<SessionId> =
-            self.clients.values().filter_map(Client::session).collect();
-        convergence::check_sessions(&alive, &self.cx.checks.oracle)?;
+        self.check_sessions()?;
         ensure(
             self.cx.checks.history.is_committed(last),
             "convergence",
             || format!("{last} is gone"),
         )
+    }
+
+    /// Checks that each live session has a client.
+    fn check_sessions(&self) -> CheckResult {
+        let alive: BTreeSet<SessionId> =
+            self.clients.values().filter_map(Client::session).collect();
+        convergence::check_sessions(&alive, &self.cx.checks.oracle)
+    }
+
+    /// Whether all servers serve and have applied the last committed transaction.
+    fn is_in_sync(&self) -> bool {
+        let history = &self.cx.checks.history;
+        let mut processes = self.servers.values().filter_map(|s| s.process.as_ref());
+        processes.all(|p| {
+            p.peer.status().serving
+                && history.real(p.peer.database().last_applied()) == history.last_committed()
+        })
     }
 
     /// Reads the whole tree back from each server.
@@ -394,6 +442,7 @@ impl World {
                 detail: "nothing happens any more".into(),
             });
         };
+        self.cx.checks.locks.now = self.cx.q.now();
         self.cx.checks.failover.check(self.cx.q.now())?;
         match event {
             Event::Arrive { stream, to, piece } => self.arrive(stream, to, Some(piece)),
@@ -452,7 +501,12 @@ impl World {
             }
             Event::Restore => self.restore(),
             Event::Drill(step) => self.drill(step),
-            Event::Cut { ways, us } => {
+            Event::Mistake(step) => self.mistake(step),
+            Event::Cut { ways, us, resets } => {
+                self.cut(ways, us, resets);
+                Ok(())
+            }
+            Event::Partition { ways, us } => {
                 if self.cx.faults {
                     self.partition(ways, us);
                 }
@@ -488,7 +542,7 @@ impl World {
                 Ok(())
             }
             Event::Transfer { sid, .. } => self.for_server(sid, None, event),
-            Event::MailArrive { to, .. } => self.for_server(to, None, event),
+            Event::MailArrive { from, to, message } => self.deliver_mail(from, to, &message),
             Event::Accepted { sid, .. } => self.for_server(sid, None, event),
             Event::Dial(dial) => self.for_server(dial.sid, Some(dial.incarnation), event),
             Event::Dialed {
@@ -503,6 +557,17 @@ impl World {
                 sid, incarnation, ..
             } => self.for_server(sid, Some(incarnation), event),
         }
+    }
+
+    /// Delivers an election message. A clone sends under the id of its original, and both get the replies.
+    fn deliver_mail(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
+        let from = self.cx.server_id(from);
+        let clone = self.cx.clone.filter(|clone| clone.id == to);
+        for to in clone.map(|clone| clone.machine).into_iter().chain([to]) {
+            let message = message.clone();
+            self.for_server(to, None, Event::MailArrive { from, to, message })?;
+        }
+        Ok(())
     }
 
     /// A piece arrives, or the oldest that was held back.

@@ -6,6 +6,7 @@
 mod comparison;
 mod heartbeat;
 mod records;
+mod sessions;
 
 use bytes::{Bytes, BytesMut};
 
@@ -15,7 +16,8 @@ use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Reader, Writer};
 pub use comparison::Comparison;
 pub use heartbeat::Heartbeat;
-pub use records::{ForwardedRequest, LearnerInfo, PROTOCOL_VERSION, Transfer};
+pub use records::{ForwardedRequest, Instance, LearnerInfo, PROTOCOL_VERSION, Transfer};
+pub use sessions::{MoveId, SESSIONS_PER_PACKET, SessionPacket};
 
 /// Number of [`Packet::Transfer`]; Apache has none above 19.
 const TRANSFER: i32 = 1101;
@@ -25,6 +27,15 @@ const COMPARISON: i32 = 1102;
 
 /// Number of [`Packet::Heartbeat`].
 const HEARTBEAT: i32 = 1103;
+
+/// Number of [`Packet::Sessions`].
+const SESSIONS: i32 = 1104;
+
+/// Number of [`Packet::DuplicateId`].
+const DUPLICATE_ID: i32 = 1105;
+
+/// Number of [`Packet::ForeignHistory`].
+const FOREIGN_HISTORY: i32 = 1106;
 
 /// A packet between leader and learner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +55,7 @@ pub enum Packet {
     Commit(Zxid),
     /// 5 from the leader.
     Ping {
-        /// Leader's last proposal.
+        /// The leader's last proposal, or a [`probe_zxid`].
         zxid: Zxid,
     },
     /// 5 from a learner: never without data, at which Apache's leader would stumble.
@@ -118,6 +129,12 @@ pub enum Packet {
     Comparison(Comparison),
     /// 1103, ours: a sign of life; only said to servers that announced to understand it.
     Heartbeat(Heartbeat),
+    /// 1104, ours: session leases and moves.
+    Sessions(SessionPacket),
+    /// 1105, ours, instead of LEADERINFO: another running server has the learner's id.
+    DuplicateId,
+    /// 1106, ours, instead of LEADERINFO: the learner's data is from a later epoch than that of a live quorum.
+    ForeignHistory,
     /// 19: 9 for observers, with the transaction.
     InformAndActivate {
         /// zxid of the reconfiguration.
@@ -145,6 +162,23 @@ pub enum From {
 
 fn epoch_of(raw: i32) -> Option<Epoch> {
     u32::try_from(raw).ok().map(Epoch)
+}
+
+fn epoch_to_wire(epoch: Option<Epoch>) -> i32 {
+    epoch.map_or(-1, |e| e.0.cast_signed())
+}
+
+/// The zxid of a PING with which a leader confirms its leadership: the negated number of the round, from 1.
+/// Every learner, Apache's too, copies it into its reply.
+#[must_use]
+pub fn probe_zxid(round: u64) -> Zxid {
+    Zxid::from_u64(round.wrapping_neg())
+}
+
+/// The round of a [`probe_zxid`]; `None` for any other zxid.
+#[must_use]
+pub fn probe_round(zxid: Zxid) -> Option<u64> {
+    (zxid.to_wire() < 0).then(|| zxid.as_u64().wrapping_neg())
 }
 
 impl Packet {
@@ -234,7 +268,7 @@ impl Packet {
                 last_zxid,
                 current_epoch,
             } => {
-                let epoch = current_epoch.map_or(-1, |e| e.0.cast_signed());
+                let epoch = epoch_to_wire(*current_epoch);
                 let data = Bytes::copy_from_slice(&epoch.to_be_bytes());
                 (18, last_zxid.to_wire(), Some(data), None)
             }
@@ -247,6 +281,9 @@ impl Packet {
                 (COMPARISON, zxid.to_wire(), Some(data), None)
             }
             Self::Heartbeat(beat) => (HEARTBEAT, 0, Some(beat.encode()), None),
+            Self::Sessions(packet) => (SESSIONS, 0, Some(packet.encode()), None),
+            Self::DuplicateId => simple(DUPLICATE_ID, Zxid::ZERO),
+            Self::ForeignHistory => simple(FOREIGN_HISTORY, Zxid::ZERO),
             Self::InformAndActivate { zxid, leader, txn } => {
                 let mut w = Writer::with_capacity(8 + txn.len());
                 w.i64(leader.0);
@@ -348,6 +385,11 @@ impl Packet {
                 None => Self::Unknown { kind },
             },
             (HEARTBEAT, _) => Self::Heartbeat(Heartbeat::decode(reader()?)?),
+            (SESSIONS, _) => {
+                SessionPacket::decode(reader()?)?.map_or(Self::Unknown { kind }, Self::Sessions)
+            }
+            (DUPLICATE_ID, From::Leader) => Self::DuplicateId,
+            (FOREIGN_HISTORY, From::Leader) => Self::ForeignHistory,
             (19, From::Leader) => {
                 let mut r = reader()?;
                 Self::InformAndActivate {
@@ -450,6 +492,7 @@ mod tests {
             config_version: 0x1_0000_0000,
             supports_transfer: false,
             heartbeats: false,
+            instance: None,
         };
         let request = ForwardedRequest {
             session: SessionId(5),
@@ -522,6 +565,7 @@ mod tests {
             config_version: 7,
             supports_transfer,
             heartbeats,
+            instance: None,
         };
         let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
         assert_eq!((short.len(), long.len()), (20, 28));
@@ -538,6 +582,58 @@ mod tests {
         };
         round_trip(Packet::Heartbeat(beat), From::Learner);
         round_trip(Packet::Heartbeat(beat), From::Leader);
+    }
+
+    #[test]
+    fn an_instance_follows_the_capabilities_that_earlier_releases_read() {
+        let earlier = LearnerInfo {
+            accepted_epoch: Epoch(3),
+            sid: Sid(1),
+            config_version: 7,
+            supports_transfer: true,
+            heartbeats: true,
+            instance: None,
+        };
+        for current_epoch in [None, Some(Epoch(2))] {
+            let instance = Some(Instance {
+                id: u64::MAX,
+                current_epoch,
+            });
+            let info = LearnerInfo {
+                instance,
+                ..earlier.clone()
+            };
+            assert!(info.encode().starts_with(&earlier.encode()));
+            assert_eq!(info.encode().len(), 40);
+            round_trip(Packet::FollowerInfo(info), From::Learner);
+        }
+    }
+
+    #[test]
+    fn session_packets_and_rejections_survive_a_round_trip() {
+        let (epoch, counter) = (Epoch(2), 1 << 40);
+        let end = |complete_since| SessionPacket::MovesEnd { complete_since };
+        for packet in [
+            SessionPacket::ReportMoves,
+            SessionPacket::Moves(vec![(SessionId(-5), MoveId { epoch, counter }); 2]),
+            end(None),
+            end(Some(epoch)),
+            SessionPacket::EpochSealed,
+            SessionPacket::Renew(vec![(SessionId(1), 4000)]),
+            SessionPacket::Renewed { all_alive: true },
+        ] {
+            round_trip(Packet::Sessions(packet), From::Leader);
+        }
+        round_trip(Packet::DuplicateId, From::Leader);
+        round_trip(Packet::ForeignHistory, From::Leader);
+    }
+
+    #[test]
+    fn no_transaction_has_the_zxid_of_a_probe() {
+        assert_eq!(probe_round(probe_zxid(1)), Some(1));
+        assert_eq!(probe_round(probe_zxid(1 << 40)), Some(1 << 40));
+        assert_eq!(probe_round(Zxid::ZERO), None);
+        assert_eq!(probe_round(Zxid::from_wire(i64::MAX)), None);
     }
 
     #[test]

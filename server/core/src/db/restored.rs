@@ -1,7 +1,10 @@
 //! Turns the state of a backup into the first state of a new ensemble.
 //!
 //! Nobody who was connected then is connected still: sessions are closed and their ephemeral nodes removed, so that who
-//! held a lock learns that it is gone. The epoch is raised so far that no zxid can come twice.
+//! held a lock learns that it is gone. The epoch is raised above all that the lost ensemble can have used.
+//!
+//! The same backup always gives the same state, so that each server can restore it. The first leader then takes its
+//! epoch from the wall clock, which keeps two restores of one backup from sharing zxids.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,13 @@ use zk_wire::{Epoch, SessionId, Xid, Zxid};
 use super::{CONFIG_PATH, Database};
 
 /// The epochs between a restored state and everything that was given out before: elections that no backup knows of.
-const EPOCH_GAP: u32 = 1 << 16;
+const EPOCH_GAP: u32 = Epoch::LEAP;
+
+/// 2026-01-01T00:00:00Z in seconds since the Unix epoch. One epoch per second from then on lasts until 2093.
+const CLOCK_ORIGIN_S: i64 = 1_767_225_600;
+
+/// Epochs that a clock in the far future must leave for elections.
+const EPOCHS_SPARED: u32 = 1 << 24;
 
 /// Java's servers take a zxid for a number with a sign.
 const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
@@ -25,8 +34,48 @@ pub fn restored_epoch(highest: Zxid) -> Option<Epoch> {
     (epoch <= EPOCH_MAX).then_some(Epoch(epoch))
 }
 
+/// A restored state to which no transaction has been added.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RestoredState {
+    /// The epoch of its last transaction, which no leader has led.
+    pub(crate) epoch: Epoch,
+    /// When its backup ends, ms since the Unix epoch; 0 if that is unknown.
+    backup_ms: i64,
+}
+
+impl RestoredState {
+    /// The epoch in which a leader continues this state at the time `wall_ms`. It grows by one per second, so it exceeds
+    /// the epochs of an earlier restore unless that had more elections than seconds.
+    ///
+    /// The time since a fixed origin orders restores from different sources. The age of the backup orders restores of
+    /// an ensemble whose epoch is ahead of that time, because it was restored recently.
+    pub(crate) fn first_epoch(self, wall_ms: i64) -> Epoch {
+        let (next, now_s) = (self.epoch.0.saturating_add(1), wall_ms / 1000);
+        let age_s = (self.backup_ms > 0).then(|| now_s - self.backup_ms / 1000);
+        let by_age = age_s.map(|age_s| i64::from(next) + age_s);
+        let by_clock = [Some(now_s - CLOCK_ORIGIN_S), by_age].into_iter().flatten();
+        let usable = by_clock
+            .filter_map(|epoch| u32::try_from(epoch).ok())
+            .filter(|epoch| *epoch <= EPOCH_MAX - EPOCHS_SPARED);
+        Epoch(usable.fold(next, u32::max))
+    }
+}
+
 impl Database {
-    /// The first transactions of the restored `epoch`: they close all sessions and forget the members.
+    /// Recognizes a state that ends with [`Database::restore_txns`]. No other transaction gives the config node the
+    /// version -1 and no data.
+    pub(crate) fn restored_state(&self) -> Option<RestoredState> {
+        let (last, stat) = (self.last_applied, self.node(CONFIG_PATH)?.stat());
+        let is_restored = last.epoch().0 > 0
+            && (stat.mzxid, stat.version, stat.data_length) == (last.to_wire(), -1, 0);
+        is_restored.then_some(RestoredState {
+            epoch: last.epoch(),
+            backup_ms: stat.mtime,
+        })
+    }
+
+    /// The first transactions of the restored `epoch`: they close all sessions and forget the members. `time_ms` is
+    /// the time at which the backup ends.
     #[must_use]
     pub fn restore_txns(&self, epoch: Epoch, time_ms: i64) -> Vec<Txn> {
         let owners = self.ephemerals().map(|(session, _)| session);
@@ -52,5 +101,59 @@ impl Database {
             digest: None,
         };
         (1..).zip(all).map(txn).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY_S: i64 = 86_400;
+
+    fn restored(highest: u32, backup_s: i64) -> RestoredState {
+        let epoch = restored_epoch(Zxid::new(Epoch(highest), 1)).unwrap();
+        let mut db = Database::new();
+        assert!(db.restored_state().is_none());
+        for txn in db.restore_txns(epoch, backup_s * 1000) {
+            db.apply(&txn, &mut Vec::new());
+        }
+        db.restored_state().unwrap()
+    }
+
+    #[test]
+    fn a_later_restore_starts_in_a_later_epoch() {
+        let now_s = CLOCK_ORIGIN_S + 400 * DAY_S;
+        let ahead = u32::try_from(400 * DAY_S).unwrap();
+        let cases = [
+            ("one backup", restored(5, now_s), restored(5, now_s)),
+            (
+                "a newer backup",
+                restored(5, now_s - 9 * DAY_S),
+                restored(5, now_s),
+            ),
+            ("an older backup", restored(9, now_s), restored(5, 0)),
+            (
+                "ahead of the clock",
+                restored(ahead, now_s),
+                restored(ahead, now_s),
+            ),
+        ];
+        for (name, first, second) in cases {
+            let first = first.first_epoch(now_s * 1000);
+            assert!(second.first_epoch((now_s + 1) * 1000) > first, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_clock_neither_lowers_nor_exhausts_the_epoch() {
+        let state = restored(5, CLOCK_ORIGIN_S);
+        for wall_ms in [
+            0,
+            -1,
+            i64::MAX,
+            (CLOCK_ORIGIN_S + i64::from(EPOCH_MAX)) * 1000,
+        ] {
+            assert_eq!(state.first_epoch(wall_ms), Epoch(5 + EPOCH_GAP + 1));
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use zk_wire::election::{Notification, ServerState};
-use zk_wire::{Round, Sid};
+use zk_wire::{Epoch, Round, Sid};
 
 use super::tally::{Cast, Tally};
 use super::vote::Vote;
@@ -90,6 +90,9 @@ pub(crate) struct Looking {
     /// Whether this server has a vote. One without follows who is elected already, and supports
     /// nobody: Apache's servers whose last zxid is -1 do the same.
     votes: bool,
+    /// The epoch of this server's restored backup. It has forgotten its acknowledgements, so it adopts only votes for a
+    /// restored history.
+    pub(crate) restored: Option<Epoch>,
     /// The leader whose connection just ended: no vote of it is waited for.
     lost: Option<Sid>,
     /// What the others said last.
@@ -127,6 +130,7 @@ impl Looking {
             since: now,
             ignore_zxid,
             votes: true,
+            restored: None,
             lost: None,
             said: BTreeMap::new(),
             report_at: now.plus(REPORT_MIN_MS),
@@ -336,7 +340,7 @@ impl Looking {
             ServerState::Observing => None,
             ServerState::Following | ServerState::Leading => {
                 let outcome = self.settled_vote(from, leader, vote, n, ensemble);
-                if outcome.is_none() && self.candidate_has_withdrawn() {
+                if outcome.is_none() && self.candidate_has_withdrawn(from) {
                     // Electing it would cost a second of attempts to connect.
                     self.next_round(ensemble, now, out);
                 }
@@ -345,10 +349,12 @@ impl Looking {
         }
     }
 
-    /// Whether the proposed server voted for itself in this round, and then followed another that says it leads.
-    fn candidate_has_withdrawn(&self) -> bool {
+    /// Whether the proposed server follows another that says it leads, and has said so just now (`from`) or after its
+    /// vote of this round.
+    fn candidate_has_withdrawn(&self, from: Sid) -> bool {
         self.proposal.leader.is_some_and(|sid| {
-            self.this_round.has(sid, self.cast(self.proposal)) && self.settled.follows_a_leader(sid)
+            (sid == from || self.this_round.has(sid, self.cast(self.proposal)))
+                && self.settled.follows_a_leader(sid)
         })
     }
 
@@ -392,12 +398,15 @@ impl Looking {
         if round < self.round {
             return None;
         }
+        let may_adopt = self
+            .restored
+            .is_none_or(|epoch| vote.is_for_restored(epoch));
         if round > self.round {
             let own = self.own_in(round, ensemble);
-            let better = vote.beats(&own, self.ignore_zxid);
+            let better = may_adopt && vote.beats(&own, self.ignore_zxid);
             let proposal = if better { vote } else { own };
             self.enter_round(round, proposal, ensemble, now, out);
-        } else if vote.beats(&self.proposal, self.ignore_zxid) {
+        } else if may_adopt && vote.beats(&self.proposal, self.ignore_zxid) {
             self.proposal = vote;
             self.finalize_at = None;
             self.broadcast(ensemble, out);

@@ -26,6 +26,13 @@ impl Vote {
         (self.epoch, zxid(self), self.leader) > (other.epoch, zxid(other), other.leader)
     }
 
+    /// Whether the candidate starts from a restored backup, as seen by a server that has restored one in `restored`. Its
+    /// history ends in that epoch, or is from a later epoch than the one that it votes with.
+    pub(crate) fn is_for_restored(&self, restored: Epoch) -> bool {
+        let history = self.zxid.map(Zxid::epoch);
+        history == Some(restored) || self.epoch == Some(Epoch(0)) && history > self.epoch
+    }
+
     pub(crate) fn from_wire(vote: WireVote) -> Self {
         Self {
             leader: vote.leader,

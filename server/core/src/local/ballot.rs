@@ -46,6 +46,8 @@ pub(crate) struct Ballot {
     pub(crate) designated: Option<Sid>,
     /// Why the next election is held.
     pub(crate) cause: ElectionCause,
+    /// True if this observer connects to the leader itself next time, because no observer master could serve it.
+    pub(crate) bypass_masters: bool,
 }
 
 impl Default for Ballot {
@@ -59,6 +61,7 @@ impl Default for Ballot {
             next: None,
             designated: None,
             cause: ElectionCause::Start,
+            bypass_masters: false,
         }
     }
 }

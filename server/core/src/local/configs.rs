@@ -5,7 +5,6 @@ use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::{Round, Sid, Zxid};
 
 use super::Local;
-use crate::db::parse_config;
 use crate::election::Vote;
 use crate::ensemble::Configs;
 use crate::io::{DiskOp, Output, Outputs};
@@ -27,13 +26,6 @@ impl Local {
         if self.reconfigurable() && self.ensemble.propose(next) {
             self.tell_configs(out);
         }
-    }
-
-    /// The same for the text in NEWLEADER; one that is no config is ignored, as Apache does.
-    pub(crate) fn see_config_text(&mut self, text: &[u8], out: &mut Outputs) -> Option<Membership> {
-        let next = parse_config(text)?;
-        self.see_config(next.clone(), out);
-        Some(next)
     }
 
     /// What is known; `None` when there is no ensemble.

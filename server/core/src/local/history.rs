@@ -99,7 +99,10 @@ impl History {
         let (Some(first), Some(last)) = (self.recent.front(), self.recent.back()) else {
             // Nothing but a state: only who has more of the same epoch can be synchronized by less.
             // #[gamma::skip(relational.gt_to_ge, reason = "equality has returned before")]
-            return if learner > applied && learner.counter() != 0 && applied != Zxid::ZERO {
+            return if learner > applied
+                && learner.epoch() == applied.epoch()
+                && applied != Zxid::ZERO
+            {
                 SyncPlan::Trunc { keep: applied }
             } else {
                 SyncPlan::Snap

@@ -22,8 +22,7 @@ impl Local {
     /// anywhere, and zxids do not tell where. So the leader's state replaces all that is here. (Voters have compared
     /// their histories with the leader's before it leads.)
     pub(crate) fn was_left_behind(&mut self, out: &mut Outputs) {
-        let has_data = self.last_logged != Zxid::ZERO && !self.worth.wants_snapshot;
-        if !has_data || self.ensemble.votes_now(self.cfg.sid) {
+        if self.history_end() == Zxid::ZERO || self.ensemble.votes_now(self.cfg.sid) {
             return;
         }
         let sid = self.cfg.sid;
@@ -40,6 +39,7 @@ impl Local {
         }
         self.worth.history_state = HistoryState::Damaged;
         self.worth.wants_snapshot = true;
+        self.restored = None;
         // What they have read may never have been.
         self.clients.state_replaced(true, out);
     }

@@ -74,12 +74,12 @@ impl Peer {
         local
             .clients
             .connect(conn, who, session, timeout_ms, read_only, out);
-        local.clients.hears(conn, now.mono);
         if begins_locally {
             local.local_sessions.add(session, timeout_ms, now.mono);
             local.settle_session(conn, true, out);
             return Ok(());
         }
+        local.clients.begin_lease(conn);
         local.clients.await_session(conn);
         self.create_session(session, timeout_ms, now, out)
     }
@@ -138,11 +138,13 @@ impl Peer {
         local
             .clients
             .connect(conn, who, session, timeout_ms, request.read_only, out);
-        local.clients.hears(conn, now.mono);
         if read_only && local.db.session_timeout_ms(session).is_some() {
             local.local_sessions.add(session, timeout_ms, now.mono);
         }
         let here = local.local_sessions.touch(session, timeout_ms, now.mono);
+        if !here {
+            local.clients.begin_lease(conn);
+        }
         let returning = Returning {
             conn,
             session,
@@ -150,13 +152,13 @@ impl Peer {
         };
         match &mut self.role {
             Role::Learner(learner) if !here && !read_only => {
-                learner.reopen_session(returning, local.cfg.sid, out);
+                learner.reopen_session(returning, local, out);
                 Ok(())
             }
             Role::Leading(leading) if !here => leading.reopen_session(returning, local, now, out),
             // Only this server knows it, but what its last connection asked may be under way.
             Role::Learner(learner) if here && !read_only => {
-                learner.return_local(returning, out);
+                learner.return_local(returning, local, out);
                 Ok(())
             }
             Role::Leading(leading) => leading.return_local(returning, local, now, out),
@@ -175,7 +177,7 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        self.local.clients.hears(conn, now.mono);
+        self.local.clients.hears(conn);
         self.take_frame(conn, frame, now, out)
     }
 
@@ -215,7 +217,7 @@ impl Peer {
             if is_close(&frame) {
                 return self.close_local(conn, session, frame, out);
             }
-            instead = self.upgrade_if_due(session, &frame, now, out)?;
+            instead = self.upgrade_if_due(conn, &frame, now, out)?;
         }
         let local = &mut self.local;
         let Some(submission) = local.clients.frame(&local.db, conn, frame, out) else {
@@ -275,7 +277,7 @@ impl Peer {
     /// that expired.
     fn upgrade_if_due(
         &mut self,
-        session: SessionId,
+        conn: ConnId,
         frame: &ClientFrame,
         now: Now,
         out: &mut Outputs,
@@ -287,7 +289,12 @@ impl Peer {
             return Ok(None);
         }
         if self.local.cfg.sessions.local_upgrading {
-            if let Some(timeout_ms) = self.local.local_sessions.remove(session) {
+            if let Some((session, negotiated_ms)) = self.local.clients.session_of(conn)
+                && let Some(first_ms) = self.local.local_sessions.remove(session)
+            {
+                // A lease cannot cover a longer timeout than the session is created with.
+                let timeout_ms = first_ms.max(negotiated_ms);
+                self.local.clients.begin_lease(conn);
                 self.create_session(session, timeout_ms, now, out)?;
                 // From here on the leader's clock counts: this request is its first sign of life.
                 self.touch(session, timeout_ms, now);
@@ -332,7 +339,7 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leading) => leading.submit(submission, &mut self.local, now, out),
             Role::Learner(learner) => {
-                learner.submit(submission, out);
+                learner.submit(submission, &mut self.local, out);
                 Ok(())
             }
             Role::Draining | Role::Looking(_) => Ok(()),

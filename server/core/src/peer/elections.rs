@@ -19,7 +19,7 @@ use crate::local::ballot::Next;
 impl Peer {
     /// Looks for a leader as soon as everything that was logged is durable.
     pub(super) fn look_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() {
+        if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || self.local.fenced {
             return;
         }
         let successor = match self.local.ballot.next.take() {
@@ -58,6 +58,7 @@ impl Peer {
             out,
         );
         looking.has_lost(local.ballot.lost_leader.take());
+        looking.restored = local.restored.map(|state| state.epoch);
         // Who joins may have a vote already in a config that it has not heard of.
         let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
             || local.cfg.joining == Some(MemberRole::Participant);
@@ -148,7 +149,6 @@ impl Peer {
         }));
         self.local.stop_read_only(out);
         let local = &mut self.local;
-        local.resuming.epoch_end.elected(now.mono);
         local.role_no += 1;
         local.ballot.vote = outcome.vote;
         local.ballot.round = outcome.round;
@@ -179,13 +179,6 @@ impl Peer {
         }
         let state = self.state();
         let is_looking = n.state == ServerState::Looking;
-        let unled = matches!(self.role, Role::Draining | Role::Looking(_));
-        if n.state == ServerState::Leading && unled {
-            self.local
-                .resuming
-                .epoch_end
-                .hears_leader(from, n.vote.epoch);
-        }
         let local = &self.local;
         let answer = |vote: Vote, round, out: &mut Outputs| {
             let notification = vote.notify(state, round, local.ensemble.text());

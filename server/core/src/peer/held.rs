@@ -3,7 +3,6 @@
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Outputs};
-use crate::local::resuming::EpochEnd;
 use crate::request::clients::{Released, Resume};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -41,20 +40,9 @@ impl Peer {
         if !std::mem::take(&mut self.local.resuming.due) {
             return;
         }
-        let epoch = self.local.epochs.current;
-        let sure = self
-            .local
-            .resuming
-            .epoch_end
-            .what_is_sure(epoch, self.local.cfg.bugs);
-        let leader = match &self.role {
-            Role::Leading(_) => Some(self.local.cfg.sid),
-            Role::Learner(learner) => Some(learner.leader),
-            Role::Draining | Role::Looking(_) => None,
-        };
-        self.local.resuming.epoch_end = EpochEnd::in_epoch(epoch, leader);
         let local = &mut self.local;
-        let (unsettled, released) = local.clients.resume(&local.db, sure, now.mono, out);
+        let guarantees = local.resume_guarantees(now.mono);
+        let (unsettled, released) = local.clients.resume(&local.db, guarantees, out);
         for each in &released {
             if let Some((session, timeout_ms)) = self.local.clients.session_of(each.conn) {
                 self.touch(session, timeout_ms, now);
@@ -66,7 +54,7 @@ impl Peer {
             let outcome = match (how, &mut self.role) {
                 (Resume::Create, _) => self.create_session(session, timeout_ms, now, out),
                 (Resume::Revalidate, Role::Learner(learner)) => {
-                    learner.reopen_session(returning, self.local.cfg.sid, out);
+                    learner.reopen_session(returning, &mut self.local, out);
                     Ok(())
                 }
                 (Resume::Revalidate, Role::Leading(leading)) => {
@@ -84,7 +72,7 @@ impl Peer {
     /// What waited for its session to be settled: requests that are asked again, then frames.
     pub(super) fn handle_released(&mut self, now: Now, out: &mut Outputs) {
         while let Some(mut released) = self.local.resuming.released.pop() {
-            if let Err(RoleOver(why)) = self.go_on(&mut released, now, out) {
+            if let Err(RoleOver(why)) = self.handle_requests(&mut released, now, out) {
                 self.local.resuming.released.push(released);
                 self.end_role(&why, true, now, out);
                 return;
@@ -92,7 +80,7 @@ impl Peer {
         }
     }
 
-    fn go_on(
+    fn handle_requests(
         &mut self,
         released: &mut Released,
         now: Now,

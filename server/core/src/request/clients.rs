@@ -12,9 +12,9 @@ mod conn;
 mod credentials;
 mod hold;
 mod intake;
+mod lease;
 mod limits;
 mod mistakes;
-mod presence;
 mod reply;
 mod shared;
 mod traffic;
@@ -29,11 +29,12 @@ use audit::Auditor;
 use backlog::{Backlog, Totals};
 use conn::{Conn, Waiting};
 pub(crate) use conn::{Submission, Submitted};
-pub(crate) use hold::{Released, Resume, Sure};
-use presence::Presence;
+pub(crate) use hold::{Released, Resume, ResumeGuarantees};
+use lease::{FrameKind, Renewals};
 
 use crate::bugs::Bugs;
 use crate::config::{AuthSettings, ClientLimits, HoldSettings, PeerConfig};
+use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
 use crate::namespaces::Namespaces;
 use crate::request::auth;
@@ -93,13 +94,16 @@ pub(crate) struct Clients {
     waiting: u64,
     /// When the first suspended connection closes.
     hold_until: Option<Mono>,
+    renewals: Renewals,
+    /// The time of the present input.
+    now: Mono,
     namespaces: Namespaces,
     bugs: Bugs,
 }
 
 impl Clients {
     /// No connection yet.
-    pub(crate) fn new(config: &PeerConfig) -> Self {
+    pub(crate) fn new(config: &PeerConfig, now: Mono) -> Self {
         let settings = Arc::new(config.auth.clone());
         Self {
             // A server alone has nobody to spare the work.
@@ -119,6 +123,8 @@ impl Clients {
             open: 0,
             waiting: 0,
             hold_until: None,
+            renewals: Renewals::default(),
+            now,
             settings,
             namespaces: Namespaces::default(),
             bugs: config.bugs,
@@ -212,8 +218,9 @@ impl Clients {
             sasl: sasl.then(|| Box::new(DigestMd5::new(Service::CLIENTS, nonce))),
             read_only,
             open: false,
-            presence: Presence::default(),
+            lease: None,
             suspended: None,
+            move_id: None,
             moved: false,
             closing: false,
             held: Backlog::default(),
@@ -230,13 +237,6 @@ impl Clients {
         }
     }
 
-    /// Something comes from the client of a connection.
-    pub(crate) fn hears(&mut self, id: ConnId, now: Mono) {
-        if let Some(conn) = self.conns.get_mut(&id) {
-            conn.presence.hears(now, conn.timeout_ms);
-        }
-    }
-
     /// Session and time-out of a connection, ms.
     pub(crate) fn session_of(&self, id: ConnId) -> Option<(SessionId, i32)> {
         self.conns.get(&id).map(|c| (c.session, c.timeout_ms))
@@ -246,6 +246,7 @@ impl Clients {
     /// are to be handled now.
     pub(crate) fn renewed(
         &mut self,
+        db: &Database,
         id: ConnId,
         valid: bool,
         out: &mut Outputs,
@@ -257,16 +258,29 @@ impl Clients {
             self.close(id, "the session has expired", out);
             return None;
         }
-        conn.open = true;
-        self.open += 1;
-        out.push(Output::ToClient {
-            conn: id,
-            frame: reply::accepted(conn, self.read_only),
-        });
-        Some(Released::frames(id, self.held.take(&mut conn.held)))
+        // A new leader knows only the timeout that the session was created with, so no lease can cover a longer one.
+        let created_with = db.session_timeout_ms(conn.session);
+        if let Some(timeout_ms) = created_with.filter(|ms| *ms < conn.timeout_ms)
+            && let Some(lease) = &mut conn.lease
+        {
+            lease.shorten(conn.timeout_ms.abs_diff(timeout_ms).into());
+            conn.timeout_ms = timeout_ms;
+        }
+        self.accept(db, id, out)
     }
 
-    /// Closes a connection after what was sent before.
+    /// Answers the first frame of a connection whose session is settled. Returns the frames that came behind it.
+    fn accept(&mut self, db: &Database, id: ConnId, out: &mut Outputs) -> Option<Released> {
+        let conn = self.conns.get_mut(&id)?;
+        conn.open = true;
+        self.open += 1;
+        let frame = reply::accepted(conn, self.read_only && conn.suspended.is_none());
+        let released = Released::frames(id, self.held.take(&mut conn.held));
+        self.send(db, id, FrameKind::Reply, frame, out);
+        Some(released)
+    }
+
+    /// Closes a connection after what was sent before. Withheld frames are dropped.
     fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
         out.push(Output::CloseClient { conn, why });
         self.drop_conn(conn, out);
@@ -277,6 +291,9 @@ impl Clients {
         if let Some(mut conn) = self.conns.remove(&id) {
             self.auditor.left(&conn, out);
             self.held.take(&mut conn.held);
+            if let Some(lease) = &mut conn.lease {
+                self.renewals.forget(id, lease);
+            }
             self.open -= u64::from(conn.open);
             self.waiting -= conn.queue.len() as u64;
             if self.by_session.get(&conn.session) == Some(&id) {
@@ -294,6 +311,7 @@ impl Clients {
         }
         self.by_session.clear();
         self.held = Totals::default();
+        self.renewals = Renewals::default();
         (self.open, self.waiting) = (0, 0);
         self.watches = WatchTable::default();
     }

@@ -34,9 +34,9 @@ impl ExpiryQueue {
         self.buckets.entry(at).or_default().insert(session);
     }
 
-    /// Whether [`ExpiryQueue::touch`] would change nothing.
+    /// Whether [`ExpiryQueue::touch`] would not postpone the deadline.
     pub(crate) fn is_touched(&self, session: SessionId, now: Mono, timeout_ms: u64) -> bool {
-        self.deadline.get(&session) == Some(&self.deadline_from(now, timeout_ms))
+        self.deadline.get(&session) >= Some(&self.deadline_from(now, timeout_ms))
     }
 
     fn deadline_from(&self, now: Mono, timeout_ms: u64) -> Mono {

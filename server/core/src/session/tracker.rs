@@ -81,13 +81,15 @@ impl SessionTracker {
         }
     }
 
-    /// A sign of life, with the time-out that the connection negotiated; false when the session is
-    /// gone or closing.
+    /// Keeps a session alive for at least `timeout_ms`; false when it is gone or closing. The deadline never moves
+    /// back, because a lease may depend on it.
     pub(crate) fn touch(&mut self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         match self.sessions.get_mut(&id) {
             Some(session) if !session.closing => {
                 session.timeout_ms = ms(timeout_ms);
-                self.expiry.touch(id, now, session.timeout_ms);
+                if !self.expiry.is_touched(id, now, session.timeout_ms) {
+                    self.expiry.touch(id, now, session.timeout_ms);
+                }
                 true
             }
             _ => false,
@@ -102,11 +104,6 @@ impl SessionTracker {
     /// Whether there is such a session, closing or not.
     pub(crate) fn knows(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)
-    }
-
-    /// Through whom a session acts, as far as it is known.
-    pub(crate) fn owner(&self, id: SessionId) -> Option<Owner> {
-        self.sessions.get(&id).and_then(|session| session.owner)
     }
 
     /// Whether a living session acts through another server than `owner`.
@@ -141,6 +138,8 @@ impl SessionTracker {
         if let Some(session) = self.sessions.get_mut(&id).filter(|_| alive) {
             session.owner = Some(owner);
             session.reconnected = true;
+            // The new connection may have a shorter timeout, and the leases of earlier ones are void.
+            self.expiry.touch(id, now, session.timeout_ms);
         }
         alive
     }

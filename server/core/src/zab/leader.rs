@@ -8,8 +8,10 @@
 //! up when it has not heard of a quorum for `syncLimit` ticks, or for `quorate.heartbeat.timeoutMs` where the
 //! others are ours.
 
+mod admission;
 mod broadcast;
 mod comparison;
+mod confirmation;
 mod container_manager;
 mod discovery;
 mod epoch_acks;
@@ -18,12 +20,13 @@ mod lag;
 mod late_promise;
 mod link;
 mod requests;
+mod sessions;
 mod sync;
 mod transfer;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use zk_wire::quorum::Packet;
+use zk_wire::quorum::{Packet, SessionPacket};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use crate::heartbeat::Pulse;
@@ -32,11 +35,13 @@ use crate::local::Local;
 use crate::local::disk::After;
 use crate::status::{ElectionCause, LearnerStatus, Phase};
 use crate::time::{Mono, Now};
+use crate::zab::serve_learners::check_info;
+use crate::zab::sessions::send_sessions;
 
 use broadcast::Broadcast;
 use comparison::Comparison;
+use confirmation::Confirmations;
 use epoch_acks::EpochAcks;
-use heartbeats::Unsure;
 use lag::Behind;
 use late_promise::LatePromises;
 use link::{Link, LinkState};
@@ -78,6 +83,13 @@ fn epoch_of_config(local: &Local) -> Epoch {
     if plausible { epoch } else { Epoch::default() }
 }
 
+/// The first epoch of a restored backup; 0 if this server has none.
+fn epoch_after_restore(local: &Local, now: Now) -> Epoch {
+    let restored = local.restored;
+    let restored = restored.filter(|_| !local.cfg.bugs.restores_share_an_epoch());
+    restored.map_or(Epoch(0), |state| state.first_epoch(now.wall_ms))
+}
+
 impl Stage {
     fn broadcast(&self) -> Option<&Broadcast> {
         if let Self::Broadcast(b) = self {
@@ -94,18 +106,22 @@ pub(crate) struct Leading {
     me: Sid,
     standalone: bool,
     stage: Stage,
+    /// Invariant: of the links with one server id, at most one is past ACKEPOCH (`admission.rs`).
     links: BTreeMap<LinkId, Link>,
     /// The connection over which each learner was served last.
     served: BTreeMap<Sid, LinkId>,
     /// Own epoch and last zxid when the leadership began, to which the learners' are compared.
     history_at_start: (Epoch, Zxid),
+    /// The earliest epoch in which this server may continue its restored backup; 0 if it has none.
+    restored_into: Epoch,
     /// When the stage must be over.
     stage_deadline: Mono,
     ping_at: Mono,
     quorum_check_at: Mono,
     beat_at: Mono,
-    /// Syncs that wait until a quorum has answered, oldest first.
-    unsure: VecDeque<Unsure>,
+    confirmations: Confirmations,
+    /// The reconnects of sessions in this epoch.
+    moves_counted: u64,
     late_promises: LatePromises,
     transfer: Option<Transfer>,
     /// Learners that are gone, and when they were heard last.
@@ -117,13 +133,13 @@ impl Leading {
     /// Begins to lead, on the promise of an election.
     pub(crate) fn new(local: &mut Local, patience_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
-        let mut leading = Self::at(local, now, Self::first_stage(local));
+        let mut leading = Self::at(local, now, Self::first_stage(local, now));
         leading.stage_deadline = now.mono.plus(patience_ms);
         leading.promise(local, None, out);
         leading
     }
 
-    fn first_stage(local: &Local) -> Stage {
+    fn first_stage(local: &Local, now: Now) -> Stage {
         let promised = local
             .epochs
             .accepted
@@ -131,7 +147,7 @@ impl Leading {
             .max(epoch_of_config(local));
         let later = if same_epoch(local) { 0 } else { 1 };
         Stage::Discovery {
-            epoch: Epoch(promised.0.saturating_add(later)),
+            epoch: Epoch(promised.0.saturating_add(later)).max(epoch_after_restore(local, now)),
             promised: BTreeSet::new(),
         }
     }
@@ -144,11 +160,13 @@ impl Leading {
             links: BTreeMap::new(),
             served: BTreeMap::new(),
             history_at_start: (local.epochs.current, local.last_logged),
+            restored_into: epoch_after_restore(local, now),
             stage_deadline: now.mono.plus(local.ticks(local.cfg.init_limit)),
             ping_at: now.mono,
             quorum_check_at: now.mono,
             beat_at: now.mono,
-            unsure: VecDeque::new(),
+            confirmations: Confirmations::default(),
+            moves_counted: 0,
             late_promises: LatePromises::default(),
             transfer: None,
             gone: BTreeMap::new(),
@@ -157,8 +175,14 @@ impl Leading {
     }
 
     /// Begins to serve alone, without an ensemble.
-    pub(crate) fn standalone(local: &mut Local, now: Now) -> Self {
-        let epoch = local.last_logged.epoch();
+    pub(crate) fn standalone(local: &mut Local, now: Now, out: &mut Outputs) -> Self {
+        let mut epoch = local.last_logged.epoch();
+        if local.restored.is_some() {
+            epoch = epoch_after_restore(local, now).max(local.epochs.accepted);
+            local.accept_epoch(epoch, None, out);
+            local.begin_epoch(epoch, None, out);
+            local.db.begin_epoch(Zxid::new(epoch, 0));
+        }
         let broadcast = Broadcast::new(local, epoch, now);
         local.serving = true;
         let stage = Stage::Broadcast(Box::new(broadcast));
@@ -195,15 +219,6 @@ impl Leading {
         }
     }
 
-    /// The epoch, once a quorum has acknowledged it and before anybody is served in it.
-    pub(crate) fn begun(&self) -> Option<Epoch> {
-        if let Stage::Synchronization { epoch, .. } = &self.stage {
-            Some(*epoch)
-        } else {
-            None
-        }
-    }
-
     pub(crate) fn deadline(&self) -> Option<Mono> {
         let at = match self.stage.broadcast() {
             Some(b) => b.deadline(),
@@ -237,6 +252,7 @@ impl Leading {
     ) -> Result<(), RoleOver> {
         let link = self.links.remove(&id);
         self.gone.extend(link.iter().filter_map(Link::last_heard));
+        self.unpark(id, out);
         let deposed = self.stage.broadcast().and_then(Broadcast::deposed_until);
         if deposed.is_some() {
             self.check_quorum(local)?;
@@ -248,6 +264,7 @@ impl Leading {
         if let Some(link) = self.links.remove(&id) {
             self.gone.extend(link.last_heard());
             out.push(Output::CloseLink { link: id, why });
+            self.unpark(id, out);
         }
     }
 
@@ -265,6 +282,11 @@ impl Leading {
             return Ok(());
         };
         let outcome = match (link.state, packet) {
+            (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info))
+                if self.is_from_later_epoch(&info, local) =>
+            {
+                check_info(&info, local).and_then(|()| self.reject_foreign(id, local, now, out))
+            }
             (LinkState::ExpectInfo, Packet::FollowerInfo(info)) => {
                 self.check_promise(&info, local, now)?;
                 self.learner_info(id, &info, false, local, out)
@@ -279,6 +301,9 @@ impl Leading {
                     current_epoch,
                 },
             ) => self.ack_epoch(id, last_zxid, current_epoch, local, now, out),
+            (LinkState::ExpectAckEpoch, Packet::Sessions(packet)) => {
+                self.merge_moves(id, packet, local)
+            }
             (LinkState::ExpectNewLeaderAck, Packet::Ack(zxid)) => {
                 self.ack_new_leader(id, zxid, local, now, out)
             }
@@ -416,9 +441,12 @@ impl Leading {
     /// Ends the role: connections close, what was proposed and not committed is given back.
     pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::Entry> {
         out.push(Output::QuorumPort { open: false });
-        for link in self.links.into_keys() {
+        for (id, link) in self.links {
+            if link.is_serving() && link.has_extensions() {
+                send_sessions(id, SessionPacket::EpochSealed, out);
+            }
             out.push(Output::CloseLink {
-                link,
+                link: id,
                 why: "this server is no longer the leader".into(),
             });
         }

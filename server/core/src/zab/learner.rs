@@ -7,6 +7,7 @@
 //! ```
 //! Whatever the leader may not send at this point ends the role: the server looks again.
 
+mod barrier;
 mod handshake;
 mod mistakes;
 mod new_leader;
@@ -26,8 +27,10 @@ use crate::heartbeat::{Awake, Pulse};
 use crate::io::{ConnId, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::After;
+use crate::session::MoveTable;
 use crate::status::Phase;
 use crate::time::{Mono, Now};
+use crate::zab::Renewer;
 use crate::zab::leader::RoleOver;
 use observer_master::ObserverMaster;
 use revalidations::Revalidations;
@@ -80,6 +83,8 @@ enum Syncing {
     Return(ConnId),
     /// An observer of this server, for a client of its own.
     ObserverLink(LinkId),
+    /// A lease renewal with a leader that has no packet for it.
+    Renewal(Renewer),
 }
 
 /// The role.
@@ -90,6 +95,8 @@ pub(crate) struct Learner {
     /// The config that came with NEWLEADER.
     pub(crate) leader_config: Option<Membership>,
     observer: bool,
+    /// Whether this observer is connected to a follower instead of the leader.
+    via_master: bool,
     stage: Stage,
     /// When the leader's silence becomes too long.
     silent_at: Mono,
@@ -100,18 +107,22 @@ pub(crate) struct Learner {
     beat_at: Mono,
     /// Last zxid at the time of the promise.
     last_zxid: Zxid,
-    /// Logged and not committed, oldest first.
+    /// Invariant: the transactions that this role has logged and not applied, in order and without gaps.
     pending: VecDeque<Entry>,
     /// Sessions with signs of life since the leader's last ping.
     touched: BTreeMap<SessionId, i32>,
     /// Syncs that the leader has, oldest first.
     syncs: VecDeque<Syncing>,
+    /// Lease renewals that the leader has, oldest first.
+    renewals: VecDeque<Renewer>,
+    /// Whether the leader confirms its leadership for syncs and renewals. It does if it sends a move table.
+    leader_confirms: bool,
+    /// Identifies this role's barrier transactions, once it has needed one.
+    barrier_session: Option<SessionId>,
     /// Sessions that the leader was asked about, oldest first.
     revalidations: Revalidations,
     /// Whether the leader is known to understand [`Packet::Transfer`].
     leader_supports_transfer: bool,
-    /// Whether the leader said that it ends with the next config that it commits.
-    leader_gives_up: bool,
     /// Not before then the leader is informed again that its transactions leave another tree here.
     differs_again_at: Mono,
     /// The observers that follow this server.
@@ -128,15 +139,21 @@ impl Learner {
         out: &mut Outputs,
     ) -> Self {
         let link = local.new_link();
+        let observer = local.ensemble.is_observer();
+        let bypass = std::mem::take(&mut local.ballot.bypass_masters);
+        let is_listed = observer && local.ensemble.is_member(local.cfg.sid);
+        let via_master = is_listed && local.cfg.observer_masters && !bypass;
         out.push(Output::DialLeader {
             link,
             leader,
+            via_master,
             patience_ms,
         });
         Self {
             link,
             leader,
-            observer: local.ensemble.is_observer(),
+            observer,
+            via_master,
             leader_config: None,
             stage: Stage::Connecting,
             silent_at: now.mono.plus(patience_ms),
@@ -147,9 +164,11 @@ impl Learner {
             pending: VecDeque::new(),
             touched: BTreeMap::new(),
             syncs: VecDeque::new(),
+            renewals: VecDeque::new(),
+            leader_confirms: false,
+            barrier_session: None,
             revalidations: Revalidations::default(),
             leader_supports_transfer: false,
-            leader_gives_up: false,
             differs_again_at: now.mono,
             observer_master: None,
         }
@@ -191,8 +210,13 @@ impl Learner {
 
     /// Whether it follows the leader itself: the follower that an observer follows may be gone, and the leader
     /// well.
-    pub(crate) fn follows_leader(&self, local: &Local) -> bool {
-        !(local.cfg.observer_masters && self.observer)
+    pub(crate) fn follows_leader(&self) -> bool {
+        !self.via_master
+    }
+
+    /// Whether this observer has not reached any observer master.
+    pub(crate) fn found_no_master(&self) -> bool {
+        self.via_master && matches!(self.stage, Stage::Connecting)
     }
 
     /// The leader is one that understands [`Packet::Transfer`].
@@ -227,7 +251,7 @@ impl Learner {
             }
             return Ok(());
         };
-        if local.serving && self.follows_leader(local) {
+        if local.serving && self.follows_leader() {
             local.ballot.lost_leader = Some(self.leader);
         }
         Err(RoleOver(why))
@@ -282,7 +306,7 @@ impl Learner {
     ) -> Result<(), RoleOver> {
         self.hears(self.link, local, now);
         match &mut self.stage {
-            Stage::LeaderInfo => self.leader_info(&packet, local, out),
+            Stage::LeaderInfo => self.leader_info(packet, local, out),
             Stage::FirstSync { .. } => self.first_sync(packet, local, out),
             Stage::Truncating { waiting, .. } => {
                 // Bounded by the leader's own recent history; it waits for the acknowledgement.
@@ -302,7 +326,7 @@ impl Learner {
         &mut self,
         zxid: Zxid,
         database: Box<Database>,
-        local: &Local,
+        local: &mut Local,
         now: Now,
     ) -> Result<(), RoleOver> {
         let Stage::FirstSync { epoch } = self.stage else {
@@ -315,6 +339,7 @@ impl Learner {
             )));
         }
         self.silent_at = now.mono.plus(local.ticks(local.cfg.init_limit));
+        local.moves = MoveTable::default();
         let incoming = Incoming {
             snapshot: Some(database),
             ..Incoming::default()

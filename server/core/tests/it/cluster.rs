@@ -6,7 +6,7 @@ mod disk;
 mod faults;
 mod moments;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use zk_core::{
@@ -47,6 +47,7 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,
+        like_apache: false,
         hold: zk_core::HoldSettings::default(),
         limits: zk_core::config::ClientLimits::default(),
         reconfig: ReconfigSettings::default(),
@@ -76,8 +77,8 @@ pub(crate) struct Cluster {
     queue: VecDeque<(Sid, Input)>,
     /// Both ends of a quorum connection: the learner's number, then the leader's.
     links: Vec<(Sid, LinkId, Sid, LinkId)>,
-    /// Dials that wait for the leader's port: who, its number, whom, until when.
-    dialing: Vec<(Sid, LinkId, Sid, u64)>,
+    /// Dials that wait for the leader's port: who, its number, whom (`None`: any observer master), until when.
+    dialing: Vec<(Sid, LinkId, Option<Sid>, u64)>,
     now_ms: u64,
     next_link: u64,
     next_conn: u64,
@@ -106,6 +107,13 @@ pub(crate) struct Cluster {
     pub(crate) proven: Vec<Id>,
     /// Whether members that start from here on take part in transferring the leadership, and tell whose session left.
     pub(crate) transfer: bool,
+    /// Members that behave like Apache's, if they start from here on.
+    pub(crate) like_apache: Vec<i64>,
+    /// The session timeout that the next clients ask for.
+    pub(crate) session_timeout_ms: i32,
+    /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
+    pub(crate) loses_touches: Option<i64>,
+    stalled: BTreeSet<LinkId>,
     /// Whether observers follow followers.
     pub(crate) observer_masters: bool,
     /// As above.
@@ -160,6 +168,10 @@ impl Cluster {
             proven: Vec::new(),
             transfer: true,
             observer_masters: false,
+            like_apache: Vec::new(),
+            session_timeout_ms: 6000,
+            loses_touches: None,
+            stalled: BTreeSet::new(),
             roll_over_at: zk_core::config::ROLL_OVER_AT,
             hold: zk_core::HoldSettings::default(),
             sync_limit: 2,
@@ -202,7 +214,9 @@ impl Cluster {
             kinds: self.kinds,
             roll_over_at: self.roll_over_at,
             observer_masters: self.observer_masters,
-            transfer: self.transfer,
+            transfer: self.transfer && !self.like_apache.contains(&sid.0),
+            like_apache: self.like_apache.contains(&sid.0),
+            seed: self.now_ms + 1,
             hold: self.hold,
             limits: self.limits,
             reconfig: self.reconfig,
@@ -332,9 +346,16 @@ impl Cluster {
                 Output::ObserverPort { open } => {
                     self.members.get_mut(&me).unwrap().observer_port = open;
                 }
-                Output::DialLeader { link, leader, .. } => {
+                Output::DialLeader {
+                    link,
+                    leader,
+                    via_master,
+                    ..
+                } => {
+                    let leader = (!via_master).then_some(leader);
                     self.dialing.push((me, link, leader, self.now_ms + 500));
                 }
+                Output::ToLink { link, packet } if self.is_lost(me, link, &packet) => {}
                 Output::ToLink { link, packet } => {
                     if !matches!(packet, zk_wire::quorum::Packet::Heartbeat(_)) {
                         self.trace.push(format!("{me} says {}", brief(&packet)));
@@ -426,22 +447,13 @@ impl Cluster {
         }
     }
 
-    fn observes(&self, sid: Sid) -> bool {
-        let members = Membership::parse(&self.text).unwrap();
-        let spec = members.servers.get(&sid);
-        spec.is_some_and(|spec| spec.role == zk_wire::membership::Role::Observer)
-    }
-
     /// Tries the dials; those whose patience is over fail.
     fn dial(&mut self) {
         for (me, link, leader, until) in std::mem::take(&mut self.dialing) {
-            let target = match self.observer_masters && self.observes(me) {
-                true => self.members.iter().find(|(_, m)| m.observer_port),
-                false => self
-                    .members
-                    .get_key_value(&leader)
-                    .filter(|(_, m)| m.quorum_port),
-            };
+            let target = self.members.iter().find(|(sid, m)| match leader {
+                None => m.observer_port,
+                Some(leader) => **sid == leader && m.quorum_port,
+            });
             if let Some(leader) = target.map(|(sid, _)| *sid) {
                 let other = LinkId(self.next_link);
                 self.next_link += 2;

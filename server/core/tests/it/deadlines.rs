@@ -4,7 +4,7 @@ use zk_core::Input;
 use zk_wire::quorum::{Comparison, Packet};
 
 use crate::asks::create;
-use crate::leading::{sync, three};
+use crate::leading::three;
 use crate::scripted::{SYNC_LIMIT, TICK_MS};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
@@ -27,22 +27,6 @@ fn a_follower_that_is_silent_or_does_not_acknowledge_is_dropped_at_sync_limit() 
         s.run(1);
         assert!(s.has_closed(one), "silent: {is_silent}");
     }
-}
-
-#[test]
-fn a_sync_is_answered_at_once_for_three_quarters_of_sync_limit_after_a_ping() {
-    let (mut s, links) = three();
-    let client = s.client();
-    s.ack(&links);
-    s.run(TICK_MS);
-    s.mute.extend(links);
-    s.answers(client);
-    s.run(SYNC_MS * 3 / 4 - 1);
-    s.asks(client, 1, sync());
-    assert_eq!(s.answers(client).len(), 1);
-    s.run(1);
-    s.asks(client, 2, sync());
-    assert_eq!(s.answers(client).len(), 0);
 }
 
 #[test]

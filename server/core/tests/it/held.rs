@@ -5,11 +5,14 @@ use zk_wire::client::{ConnectResponse, Request};
 
 use crate::asks::{THREE, create, exists};
 use crate::cluster::{Cluster, Got, NO_SESSION};
+use crate::syncs::five;
 
 const UNKNOWABLE: Got = Got::Closed(
     "it is unknown whether its last requests were carried out before the leader changed",
 );
 const LOST: Got = Got::Closed("this server lost its leader");
+pub(crate) const MOVED: Got =
+    Got::Closed("its session may have moved to another server during the leader change");
 
 /// Three members that elected the third, and a client of each.
 fn three() -> (Cluster, [ConnId; 3]) {
@@ -28,44 +31,29 @@ fn a_client_stays_connected_while_its_server_looks_for_a_leader() {
     let (mut c, [one, ..]) = three();
     c.send(1, one, 1, exists("/w", true));
     assert_eq!(c.headers(one), [(1, -101)]);
-    c.kill(2);
+    c.cut_off(2);
     c.kill(3);
     c.send(1, one, -2, Request::Ping);
     assert_eq!(c.headers(one), [(-2, 0)], "pings are answered");
     c.send(1, one, 2, create("/w", 0));
     c.send(1, one, 3, exists("/w", false));
     assert_eq!(c.take(one), [], "the rest is held");
-    c.start(2);
-    c.run(2000);
+    c.back(2);
+    c.run(2900);
     assert_eq!(c.headers(one), [(-1, 0), (2, 0), (3, 0)]);
     assert_eq!(c.status(1).connections, 1);
 }
 
 #[test]
-fn a_leader_that_stood_still_answers_no_sync_before_it_heard_the_others() {
-    let (mut c, [.., three]) = three();
-    let sync = || Request::Sync {
-        path: Some("/".to_owned()),
-    };
-    c.send(3, three, 1, sync());
-    assert_eq!(c.headers(three), [(1, 0)]);
-    c.stall(60_000);
-    c.send(3, three, 2, sync());
-    assert_eq!(c.headers(three), [], "others may lead and write by now");
-    c.run(10);
-    assert_eq!(c.headers(three), [(2, 0)], "they do not");
-}
-
-#[test]
-fn a_leader_that_stood_still_refuses_no_session_before_it_heard_the_others() {
-    for sid in [1, 3] {
-        let (mut c, _) = three();
+fn a_session_is_not_refused_before_a_quorum_has_confirmed_the_leader() {
+    for sid in [1, 5] {
+        let mut c = five(&[]);
         let (old, session) = c.connect(sid, None);
         c.send(sid, old, 1, Request::CloseSession);
-        c.stall(60_000);
+        (2..=4).for_each(|sid| c.pause(sid));
         let (new, answer) = c.connect(sid, Some(&session));
         assert_eq!(answer.read_only, None, "{sid} has answered");
-        c.run(10);
+        c.resume(2, |_| {});
         let refusal = Got::Frame(ConnectResponse::refusal(Some(false)).encode());
         assert_eq!(
             c.take(new),
@@ -94,14 +82,14 @@ fn a_write_that_came_to_be_is_answered_from_the_history() {
     let (mut c, [one, ..]) = three();
     c.send(1, one, 1, exists("/a", true));
     c.take(one);
-    c.kill(2);
+    c.cut_off(2);
     let before = c.status(1).zxid_applied.as_u64();
     c.send_until(1, one, (2, create("/a", 0)), "1 says Ack");
     assert_eq!(c.status(1).zxid_applied.as_u64(), before);
     c.kill(3);
     assert_eq!(c.take(one), [], "nobody can know yet that it is committed");
-    c.start(2);
-    c.run(2000);
+    c.back(2);
+    c.run(2900);
     assert_eq!(
         c.full_headers(one),
         [(-1, before + 1, 0), (2, before + 1, 0)]
@@ -182,7 +170,7 @@ fn where_nobody_is_held_connections_end_with_the_leader_and_sessions_live_on() {
 }
 
 /// Server 1 loses the connection to its leader, and nothing reaches it until it is resumed.
-fn part(c: &mut Cluster) {
+pub(crate) fn part(c: &mut Cluster) {
     let before = c.trace.len();
     c.link_breaks(1);
     c.run_until(|c| {
@@ -279,9 +267,7 @@ fn a_server_learns_which_sessions_moved_while_it_was_away() {
     c.resume(1, |_| {});
     c.run(2000);
     assert!(c.status(1).serving);
-    c.transfer(3, Some(2));
-    c.run(100);
-    assert_eq!(c.take(old), [LOST]);
+    assert_eq!(c.take(old), [MOVED]);
     assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
 }
 
@@ -345,23 +331,19 @@ fn what_a_client_sends_ahead_of_its_session_waits_for_the_next_leader() {
 }
 
 #[test]
-fn a_long_election_costs_the_connections_of_silent_clients_only() {
-    let (mut c, [there, ..]) = three();
+fn a_ping_during_a_long_election_is_answered_when_the_lease_is_renewed() {
+    let (mut c, [pings, ..]) = three();
     let silent = c.connect(1, None).0;
-    c.run(2000);
-    c.send(1, there, -2, Request::Ping);
-    for sid in [2, 3] {
-        c.kill(sid);
-    }
-    // Others might have had a leader for so long, and clients that left here might have been there.
-    c.run(2100);
-    c.send(1, there, -2, Request::Ping);
-    c.send(1, there, 1, create("/a", 0));
-    assert_eq!(c.headers(there), [(-2, 0), (-2, 0)]);
-    c.start(2);
-    c.run(800);
-    assert_eq!(c.headers(there), [(1, 0)]);
-    assert_eq!(c.take(silent), [UNKNOWABLE]);
+    c.cut_off(2);
+    c.kill(3);
+    c.run(1300);
+    c.send(1, pings, -2, Request::Ping);
+    c.send(1, pings, 1, create("/a", 0));
+    assert_eq!(c.headers(pings), []);
+    c.back(2);
+    c.run(1600);
+    assert_eq!(c.headers(pings), [(-2, 0), (1, 0)]);
+    assert_eq!(c.take(silent), []);
 }
 
 #[test]

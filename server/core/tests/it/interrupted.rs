@@ -123,8 +123,10 @@ fn digests_behind_a_snapshot_are_compared_from_where_it_was_complete() {
         assert_eq!(*zxid, begun);
         *database = state;
         // What was written meanwhile comes behind it, and its end behind that.
-        let end = waiting.remove(1).unwrap();
-        assert!(is_new_leader(Some((1, &end))));
+        let at = waiting
+            .iter()
+            .position(|input| is_new_leader(Some((1, input))));
+        let end = waiting.remove(at.unwrap()).unwrap();
         waiting.push_back(end);
     });
     c.run(1000);

@@ -132,30 +132,13 @@ fn learners_are_pinged_twice_in_a_tick_however_often_the_leader_looks_at_the_tim
 }
 
 #[test]
-fn a_sync_is_answered_when_a_quorum_follows_for_certain() {
-    let (mut s, links) = three();
-    let client = s.client();
-    s.ack(&links);
-    s.asks(client, 1, sync());
-    s.now_ms += SYNC_MS / 2;
-    s.asks(client, 2, sync());
-    assert_eq!(s.answers(client), [(1, 0), (2, 0)]);
-    s.now_ms += SYNC_MS / 2 - 1;
-    s.asks(client, 3, sync());
-    assert_eq!(s.answers(client), [], "others may lead by now");
-    // It asks them, and they answer.
-    s.give(Input::Tick);
-    assert_eq!(s.answers(client), [(3, 0)]);
-}
-
-#[test]
 fn a_learner_that_only_just_connects_does_not_count_for_the_quorum() {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(2)]);
     let client = s.client();
     s.ack(&links);
     s.answers(client);
-    s.now_ms += 60_000;
+    s.mute.extend(links);
     // It may have followed another leader until now.
     let link = s.connects();
     s.hears(link, Packet::FollowerInfo(info(1)));
@@ -423,13 +406,9 @@ fn a_leader_that_is_removed_serves_nobody_and_waits_for_its_followers_no_longer_
     let zxid = s.peer.status().zxid_applied;
     let leader = Sid(1);
     let activate = Packet::CommitAndActivate { zxid, leader };
-    let gives_up = Packet::Transfer(Transfer::GivesUp);
-    assert_eq!(s.said_to(links[0]), [gives_up, activate.clone()]);
-    assert_eq!(
-        s.said_to(links[1]),
-        [activate],
-        "it would not understand more"
-    );
+    for link in &links {
+        assert_eq!(s.said_to(*link), std::slice::from_ref(&activate));
+    }
 
     let returns = Packet::Revalidate {
         session: SessionId(1),
@@ -468,6 +447,7 @@ fn a_server_hears_that_a_session_acts_through_another_one() {
     s.said_to(two);
     s.hears(one, returns.clone());
     assert_eq!(s.said_to(one), valid, "it stays");
+    s.said_to(two);
     s.hears(two, returns);
     assert_eq!(s.said_to(two), valid);
     assert_eq!(s.said_to(one), [Packet::Transfer(Transfer::Moved(session))]);

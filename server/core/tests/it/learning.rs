@@ -8,7 +8,7 @@ use zk_wire::quorum::{Heartbeat, Packet};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
-use crate::asks::{THREE, exists};
+use crate::asks::THREE;
 use crate::cluster::Cluster;
 use crate::scripted::{
     INIT_LIMIT, SYNC_LIMIT, Scripted, Setup, TICK_MS, entry, info, no_change, z,
@@ -265,40 +265,15 @@ pub(crate) fn with_client(setup: Setup) -> (Scripted, LinkId, zk_core::ConnId) {
     (s, link, client)
 }
 
-/// Whether a client that was silent goes on at an observer whose connection broke, and which then finds the leader of
-/// the next epoch at once.
-fn silent_client_goes_on(observer_masters: bool) -> bool {
-    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
-    let mut setup = Setup::new(4, &observed);
-    setup.config.observer_masters = observer_masters;
-    let (mut s, link, client) = with_client(setup);
-    let zxid = z(1, 1);
-    for _ in 0..21 {
-        s.run(TICK_MS / 2);
-        says(&mut s, link, [Packet::Ping { zxid }]);
-    }
-    s.give(Input::LinkClosed { link });
-    s.all_follow(2);
-    let (link, _) = *s.dialed.last().unwrap();
-    s.give(Input::LeaderConnected { link });
-    let next = [
-        Packet::LeaderInfo(Epoch(2)),
-        Packet::Diff(zxid),
-        new_leader(2),
-        Packet::UpToDate,
-    ];
-    says(&mut s, link, next);
-    assert!(s.peer.status().serving);
-    s.answers(client);
-    s.asks(client, 1, exists("/", false));
-    !s.answers(client).is_empty()
-}
-
-/// The leader may have gone on for a while, and the client may have been elsewhere.
+/// A pending reconfiguration may need the vote of the observer before any master can serve.
 #[test]
-fn the_end_of_a_follower_does_not_tell_its_observers_that_the_leader_is_gone() {
-    assert!(silent_client_goes_on(false), "its leader was gone");
-    assert!(!silent_client_goes_on(true));
+fn an_observer_that_reaches_no_master_connects_to_the_leader() {
+    let mut c = Cluster::new(&format!("{THREE}\nserver.4=d:2888:3888:observer"));
+    (1..=3).for_each(|sid| c.start(sid));
+    c.observer_masters = true;
+    c.start(4);
+    c.run(3000);
+    assert!(c.status(4).serving);
 }
 
 #[test]

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use zk_core::LinkId;
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, Packet, Transfer};
-use zk_wire::{SessionId, Xid, Zxid};
+use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, MoveId, Packet, SessionPacket};
+use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
 use crate::asks::THREE;
-use crate::learning::{says, serves};
-use crate::scripted::{Scripted, Setup, TICK_MS, info, older, z};
+use crate::learning::{learns, new_leader, says, serves};
+use crate::scripted::{Scripted, Setup, TICK_MS, info, older, process, z};
 use crate::stray_packets::{BEAT, proposal};
 
 const SESSION: SessionId = SessionId(77);
@@ -51,7 +51,21 @@ fn session_comes(s: &mut Scripted, observer: LinkId, leader: LinkId) {
 #[test]
 fn only_a_follower_that_is_set_to_do_so_serves_observers() {
     for (sid, observer_masters, does) in [(1, true, true), (1, false, false), (4, true, false)] {
-        let (mut s, _) = serves(setup(sid, observer_masters));
+        let (mut s, leader) = learns(setup(sid, observer_masters), 1);
+        let table = Packet::Sessions(SessionPacket::MovesEnd {
+            complete_since: None,
+        });
+        says(
+            &mut s,
+            leader,
+            [
+                Packet::Diff(Zxid::ZERO),
+                table,
+                new_leader(1),
+                Packet::UpToDate,
+            ],
+        );
+        assert!(s.peer.status().serving);
         let link = joins(&mut s, info(5), Zxid::ZERO);
         assert_eq!(
             !s.said_to(link).is_empty(),
@@ -76,6 +90,24 @@ fn an_observer_that_has_more_waits_until_the_follower_has_it_too() {
     assert!(synced(&s));
     s.hears(link, Packet::Ack(z(1, 2)));
     assert!(s.has_closed(link), "observers acknowledge no transactions");
+}
+
+#[test]
+fn a_delayed_request_on_a_superseded_link_of_an_observer_is_not_forwarded() {
+    let (mut s, leader) = serves(setup(1, true));
+    let old = is_served(&mut s, info(4));
+    joins(&mut s, info(4), Zxid::ZERO);
+    assert!(s.has_closed(old));
+    s.said_to(leader);
+    let request = ForwardedRequest {
+        session: SESSION,
+        xid: Xid(1),
+        op: OpCode::CloseSession.to_wire(),
+        body: Bytes::new(),
+        auth: Vec::new(),
+    };
+    s.hears(old, Packet::Request(request));
+    assert_eq!(s.said_to(leader), []);
 }
 
 #[test]
@@ -112,15 +144,13 @@ fn only_observers_that_know_them_get_heartbeats_and_comparisons() {
 }
 
 #[test]
-fn an_observer_hears_that_a_session_has_left_it_and_may_still_close_it() {
+fn an_observer_that_a_session_has_left_may_only_close_it() {
     let (mut s, leader) = serves(setup(1, true));
     let [old, new] = [4, 5].map(|sid| is_served(&mut s, info(sid)));
     let session = SESSION;
     for link in [old, new] {
         session_comes(&mut s, link, leader);
     }
-    let moved = Packet::Transfer(Transfer::Moved(session));
-    assert_eq!(s.said_to(old).last(), Some(&moved));
     s.said_to(leader);
     for (op, is_forwarded) in [(OpCode::Delete, false), (OpCode::CloseSession, true)] {
         let request = Packet::Request(ForwardedRequest {
@@ -151,21 +181,17 @@ fn an_observer_is_served_until_it_or_the_leader_is_gone() {
 }
 
 #[test]
-fn only_observers_that_serve_and_know_of_it_hear_of_a_session_at_another_one() {
+fn moves_are_relayed_only_to_observers_with_a_move_table() {
     let (mut s, leader) = serves(setup(1, true));
-    let links = [info(4), older(5), info(6)].map(|info| is_served(&mut s, info));
-    let joining = joins(&mut s, info(7), Zxid::ZERO);
-    let session = SESSION;
-    for link in [links[2], links[0]] {
-        for link in links {
-            s.said_to(link);
-        }
-        session_comes(&mut s, link, leader);
-    }
-    let moved = Packet::Transfer(Transfer::Moved(session));
-    let heard =
-        [links[0], links[1], links[2], joining].map(|link| s.said_to(link).contains(&moved));
-    assert_eq!(heard, [false, false, true, false]);
+    let links = [process(4, 1), info(5), older(6)].map(|info| is_served(&mut s, info));
+    let id = MoveId {
+        epoch: Epoch(1),
+        counter: 1,
+    };
+    let moved = Packet::Sessions(SessionPacket::Moves(vec![(SESSION, id)]));
+    says(&mut s, leader, [moved.clone()]);
+    let heard = links.map(|link| s.said_to(link).contains(&moved));
+    assert_eq!(heard, [true, false, false]);
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn only_a_proposal_from_after_a_sync_shows_that_the_quorum_still_follows() {
     let (writer, reader) = (s.client(), s.client());
     s.ack(&links);
     s.asks(writer, 1, create("/before", 0));
-    s.now_ms += SYNC_MS - 1;
+    s.mute.extend(links);
     s.asks(reader, 1, sync());
     s.ack(&links);
     assert_eq!(
@@ -130,20 +130,24 @@ fn only_a_proposal_from_after_a_sync_shows_that_the_quorum_still_follows() {
 }
 
 #[test]
-fn a_heartbeat_from_after_a_sync_shows_that_its_follower_still_follows() {
+fn only_the_answer_to_a_probe_from_after_a_sync_confirms_the_leader() {
     let (mut s, links) = three();
     let client = s.client();
     s.ack(&links);
-    s.now_ms += SYNC_MS - 1;
     s.asks(client, 1, sync());
-    for (stamp, answers) in [(s.now_ms - 1, 0), (s.now_ms, 1)] {
-        let beat = Heartbeat {
-            stamp,
-            interval_ms: 100,
-            timeout_ms: 2000,
-        };
-        s.hears(links[0], Packet::Heartbeat(beat));
-        assert_eq!(s.answers(client).len(), answers);
+    assert_eq!(s.answers(client), [(1, 0)]);
+    s.mute.extend(links);
+    s.asks(client, 2, sync());
+    let beat = Heartbeat {
+        stamp: s.now_ms,
+        interval_ms: 100,
+        timeout_ms: 2000,
+    };
+    s.hears(links[0], Packet::Heartbeat(beat));
+    for (round, answers) in [(1, 0), (3, 0), (2, 1)] {
+        let (zxid, touched) = (zk_wire::quorum::probe_zxid(round), Vec::new());
+        s.hears(links[0], Packet::PingReply { zxid, touched });
+        assert_eq!(s.answers(client).len(), answers, "round {round}");
     }
 }
 

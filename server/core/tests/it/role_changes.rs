@@ -2,7 +2,7 @@
 
 use zk_core::{Input, LinkId};
 use zk_wire::membership::Membership;
-use zk_wire::quorum::{Packet, Transfer};
+use zk_wire::quorum::{Packet, SessionPacket, Transfer};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Sid, Zxid};
 
@@ -63,10 +63,10 @@ fn a_new_role_waits_for_writes_under_way_only_once_and_only_where_clients_are_su
     }
 }
 
-/// Without that word the old leader may have gone on for a while, and the client may have been elsewhere.
+/// Without a seal, the old leader may have served longer, and the client may have moved.
 #[test]
-fn a_silent_client_goes_on_under_the_successor_only_if_the_leader_said_that_it_gives_up() {
-    for gives_up in [true, false] {
+fn a_connection_resumes_under_a_successor_without_a_move_table_only_if_the_epoch_was_sealed() {
+    for sealed in [true, false] {
         let (mut s, link, client) = with_client(fourth());
         for _ in 0..21 {
             s.run(TICK_MS / 2);
@@ -75,13 +75,13 @@ fn a_silent_client_goes_on_under_the_successor_only_if_the_leader_said_that_it_g
         says(
             &mut s,
             link,
-            gives_up.then_some(Packet::Transfer(Transfer::GivesUp)),
+            sealed.then_some(Packet::Sessions(SessionPacket::EpochSealed)),
         );
         let more = format!("{OBSERVER}\nserver.5=e:2888:3888:observer");
         says(&mut s, link, [activate(z(1, 2), &more, 2)]);
         synchronized(&mut s, 2);
         s.asks(client, 1, exists("/", false));
-        assert_eq!(!s.answers(client).is_empty(), gives_up);
+        assert_eq!(!s.answers(client).is_empty(), sealed);
     }
 }
 

@@ -13,7 +13,7 @@ use zk_wire::client::{ConnectRequest, ReplyHeader, Request};
 use zk_wire::election::{Notification, ServerState, WireVote};
 use zk_wire::jute::Reader;
 use zk_wire::membership::Membership;
-use zk_wire::quorum::{LearnerInfo, Packet};
+use zk_wire::quorum::{Instance, LearnerInfo, Packet};
 use zk_wire::recovery::RecoverySink;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, Id, Round, SessionId, Sid, Xid, Zxid};
@@ -51,7 +51,16 @@ pub(crate) fn no_change(zxid: Zxid) -> Entry {
     entry(zxid, TxnBody::Error { code: -1 })
 }
 
-/// How a follower of this release introduces itself.
+/// How the process `id` of this release introduces itself.
+pub(crate) fn process(sid: i64, id: u64) -> LearnerInfo {
+    let current_epoch = Some(Epoch(0));
+    LearnerInfo {
+        instance: Some(Instance { id, current_epoch }),
+        ..info(sid)
+    }
+}
+
+/// How a follower of a release without session packets introduces itself.
 pub(crate) fn info(sid: i64) -> LearnerInfo {
     LearnerInfo {
         accepted_epoch: Epoch(0),
@@ -59,6 +68,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         config_version: 0,
         supports_transfer: true,
         heartbeats: false,
+        instance: None,
     }
 }
 

@@ -371,8 +371,11 @@ fn a_member_without_quorum_serves_reads_to_those_who_ask() {
     );
     let status = c.status(1);
     assert!(status.serving && !status.read_only && status.local_sessions == 0);
-    c.send(1, held, 3, exists("/e"));
-    assert_eq!(c.headers(held), [(3, 0)], "it waited, and goes on");
+    assert_eq!(
+        c.take(held),
+        [crate::held::MOVED],
+        "it waited until there was a leader"
+    );
     let (_, session) = c.connect(1, None);
     assert_eq!(session.read_only, Some(false));
 }

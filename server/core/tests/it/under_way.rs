@@ -4,11 +4,11 @@ use zk_core::Mono;
 use zk_core::report::SessionReport;
 use zk_core::status::LearnerStatus;
 use zk_wire::client::Request;
-use zk_wire::quorum::Packet;
-use zk_wire::{Sid, Zxid};
+use zk_wire::quorum::{Packet, SessionPacket};
+use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::asks::{THREE, create, exists, three};
-use crate::scripted::{SYNC_LIMIT, Scripted, Setup, TICK_MS, info, z};
+use crate::scripted::{SYNC_LIMIT, Scripted, Setup, TICK_MS, info, process, z};
 
 #[test]
 fn what_a_leader_could_not_commit_is_committed_when_it_is_elected_again() {
@@ -30,7 +30,7 @@ fn what_a_leader_could_not_commit_is_committed_when_it_is_elected_again() {
     assert_eq!(c.headers(conn), [(1, 0)]);
 }
 
-/// The client may have been elsewhere only if somebody else served meanwhile.
+/// A quorum still has the move table of the last epoch that served.
 #[test]
 fn an_epoch_in_which_nobody_was_served_costs_no_silent_client_its_connection() {
     let mut s = Setup::new(3, THREE).start();
@@ -40,16 +40,27 @@ fn an_epoch_in_which_nobody_was_served_costs_no_silent_client_its_connection() {
     s.run(6000);
     s.breaks(links[0]);
     s.run(1000);
-    s.all_agree();
-    let last = s.peer.status().zxid_logged;
-    s.joined(&[info(1)], last);
+    let rejoins = |s: &mut Scripted| {
+        s.all_agree();
+        let link = s.connects();
+        s.hears(link, Packet::FollowerInfo(process(1, 1)));
+        let complete_since = Some(Epoch(1));
+        s.hears(
+            link,
+            Packet::Sessions(SessionPacket::MovesEnd { complete_since }),
+        );
+        s.has(link, s.peer.status().zxid_logged);
+        link
+    };
+    rejoins(&mut s);
     assert_eq!(
         (s.peer.status().epoch.0, s.peer.status().serving),
         (2, false)
     );
     // Nobody acknowledges NEWLEADER within initLimit.
     s.run(5000);
-    s.leads(&[info(1)]);
+    let link = rejoins(&mut s);
+    s.serve(&[link]);
     assert_eq!(s.peer.status().epoch.0, 3);
     s.answers(client);
     s.asks(client, 1, exists("/", false));

@@ -152,6 +152,7 @@ fn plain_config() -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,
+        like_apache: false,
         hold: zk_core::HoldSettings::default(),
         // Little, so that it is reached.
         limits: zk_core::config::ClientLimits {

@@ -1,6 +1,7 @@
 //! `quorate restore`.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
@@ -102,7 +103,11 @@ fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError>
 }
 
 async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, BackupError> {
-    quorate_backup::restore(origin(arguments)?, target(arguments), to).await
+    let restored = quorate_backup::restore(origin(arguments)?, target(arguments), to).await?;
+    // The first leader takes its epoch from the clock, in seconds. No earlier restore can have started in the next one.
+    let elapsed_ms = Timestamp::now().subsec_millisecond().unsigned_abs();
+    tokio::time::sleep(Duration::from_millis(u64::from(1000 - elapsed_ms))).await;
+    Ok(restored)
 }
 
 fn target(arguments: &RestoreArguments) -> Target {

@@ -259,9 +259,10 @@ impl Router {
             Output::DialLeader {
                 link,
                 leader,
+                via_master,
                 patience_ms,
             } => {
-                self.dial(link, leader, Duration::from_millis(patience_ms));
+                self.dial(link, leader, via_master, Duration::from_millis(patience_ms));
             }
             Output::ToLink { link, packet } => {
                 let passing_on = self.flow.passing_on(&packet);
@@ -392,9 +393,10 @@ impl Router {
         }
     }
 
-    fn dial(&mut self, link: LinkId, leader: Sid, patience: Duration) {
+    fn dial(&mut self, link: LinkId, leader: Sid, via_master: bool, patience: Duration) {
         let Some(peers) = &self.peers else { return };
-        let port = peers.master.as_ref().map(|(port, _)| *port);
+        let master = peers.master.as_ref().filter(|_| via_master);
+        let port = master.map(|(port, _)| *port);
         let masters =
             port.map(|port| members::observer_master_addresses(&peers.configs, peers.sid, port));
         let mut addresses = masters.unwrap_or_default();

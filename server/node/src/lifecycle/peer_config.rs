@@ -48,6 +48,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: s.observer_master_port.is_some(),
         transfer: s.transfer,
+        like_apache: false,
         hold: s.hold,
         limits: ClientLimits {
             replies_bytes: shares.replies_bytes,

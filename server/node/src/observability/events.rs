@@ -95,7 +95,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 HoldEnd::Time => Some(Limit::HoldTime),
                 HoldEnd::Requests => Some(Limit::HoldRequests),
                 HoldEnd::Bytes => Some(Limit::HoldBytes),
-                HoldEnd::Unknowable | HoldEnd::SessionGone => None,
+                HoldEnd::Unknowable | HoldEnd::SessionGone | HoldEnd::Moved => None,
             };
             if let Some(limit) = limit {
                 metrics.limits.count(limit);
@@ -167,6 +167,22 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
         PeerEvent::Outvoted { sid } => error!(
             "the data of server {sid} differs from that of a quorum; it serves no clients until a leader has \
              sent its data. Its old files are kept in version-2/quorate-set-aside.*"
+        ),
+        PeerEvent::DuplicateId { fenced } => error!(
+            "another running server has the same id as this one, and follows the leader; stop one of them, or give \
+             this one its own id and an empty data directory. This server {}",
+            match fenced {
+                true => "stays out of the ensemble until it is restarted",
+                false => "tries again",
+            }
+        ),
+        PeerEvent::ForeignHistory => error!(
+            "this data directory was restored from a backup or copied from another ensemble, but a quorum of this \
+             ensemble is running; this server takes the quorum's data. To restore the ensemble, stop all servers first"
+        ),
+        PeerEvent::StartsRestored => info!(
+            "this data directory has a restored backup; it becomes the data of the ensemble only if a quorum starts \
+             with a restored or empty data directory"
         ),
         PeerEvent::NobodyIsRight { digests } => {
             let digests: Vec<String> = digests

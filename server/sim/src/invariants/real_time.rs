@@ -2,8 +2,7 @@
 //! shows all of them.
 //!
 //! ZooKeeper (ATC 2010): writes are linearizable; sync makes the reads that follow it as new as the
-//! writes before it. A sync answered by a leader that was deposed without knowing proves nothing, in
-//! ZooKeeper as here, so that one is exempt.
+//! writes before it. Unlike in ZooKeeper, that also holds for a sync at a leader that was deposed without knowing.
 
 use zk_wire::Zxid;
 
@@ -31,7 +30,7 @@ impl RealTime {
         })
     }
 
-    /// A sync is answered by a server whose leader was the newest.
+    /// A sync is answered.
     pub(crate) fn synced(zxid: Zxid, floor: Zxid) -> CheckResult {
         ensure(zxid >= floor, NAME, || {
             format!("a sync shows {zxid}, but {floor} was acknowledged before it was sent")

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use zk_wire::{SessionId, Zxid};
+use zk_wire::{Epoch, SessionId, Zxid};
 
 use super::{CheckResult, ensure};
 
@@ -16,6 +16,8 @@ const NAME: &str = "restore";
 #[derive(Debug, Default)]
 pub(crate) struct Restored {
     lost_sessions: BTreeSet<SessionId>,
+    /// The highest zxid that a lost ensemble has proposed; `None` before the first restore.
+    lost_highest: Option<Zxid>,
 }
 
 impl Restored {
@@ -27,8 +29,20 @@ impl Restored {
         sessions: Vec<SessionId>,
     ) -> CheckResult {
         self.lost_sessions.extend(sessions);
-        ensure(first > highest, NAME, || {
+        // Two restores of one backup write the same state, which no client sees before a leader has raised its epoch.
+        let is_repeated = self.lost_highest.replace(highest).is_some();
+        ensure(is_repeated || first > highest, NAME, || {
             format!("the restored ensemble begins at {first}, and the lost one gave out {highest}")
+        })
+    }
+
+    /// A leader begins to serve in `epoch`.
+    pub(crate) fn activates(&self, epoch: Epoch) -> CheckResult {
+        ensure(self.lost_highest < Some(Zxid::new(epoch, 1)), NAME, || {
+            let highest = self.lost_highest.unwrap_or_default();
+            format!(
+                "the restored ensemble serves in epoch {epoch}, and a lost one gave out {highest}"
+            )
         })
     }
 

@@ -1,7 +1,7 @@
 //! Seeds that must end well, the same seed twice, and the known mistakes.
 
 use zk_core::Bugs;
-use zk_sim::{Counts, Operation, RunConfig, run_seed};
+use zk_sim::{Counts, Operation, RunConfig, run_seed, search};
 
 fn config(seed: u64, servers: u8) -> RunConfig {
     RunConfig {
@@ -9,6 +9,7 @@ fn config(seed: u64, servers: u8) -> RunConfig {
         servers: Some(servers),
         reconfigs: Some(false),
         drills: Some(false),
+        scenarios: None,
         operation: Some(Operation::None),
         steps: 6_000,
         bugs: Bugs::default(),
@@ -160,9 +161,13 @@ fn mistakes_that_cost_the_leader_are_found_by_drills() {
 }
 
 #[test]
-fn migrations_and_restores_end_well() {
+fn migrations_restores_and_mistakes_of_operators_end_well() {
     let mut counts = Counts::default();
-    for operation in [Operation::Migration, Operation::Restore] {
+    for operation in [
+        Operation::Migration,
+        Operation::Restore,
+        Operation::Mistakes,
+    ] {
         for (seed, servers) in [(1, 3), (2, 3), (3, 5)] {
             counts.add(&check(&RunConfig {
                 operation: Some(operation),
@@ -171,5 +176,30 @@ fn migrations_and_restores_end_well() {
             }));
         }
     }
-    assert!(counts.votes_moved > 0 && counts.restores > 0, "{counts:?}");
+    assert!(
+        counts.votes_moved > 0 && counts.restores > 0 && counts.mistakes > 0,
+        "{counts:?}"
+    );
+}
+
+#[test]
+fn a_search_does_not_depend_on_the_number_of_threads() {
+    let config = RunConfig {
+        steps: 1_000,
+        ..config(1, 3)
+    };
+    let [one, two] = [1, 2].map(|threads| search(&config, 20, threads));
+    assert!(one.found.is_none(), "{one:?}");
+    assert!(one.situations > 50, "{one:?}");
+    assert_eq!((one.runs, one.situations), (two.runs, two.situations));
+}
+
+#[test]
+fn the_path_that_a_search_reports_repeats_its_violation() {
+    let config = RunConfig {
+        bugs: Bugs::named("skip_trunc").unwrap(),
+        ..config(1, 3)
+    };
+    let (path, report) = search(&config, 200, 2).found.unwrap();
+    assert_eq!(path.run().trace_hash, report.trace_hash);
 }

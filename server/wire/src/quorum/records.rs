@@ -23,6 +23,17 @@ pub struct LearnerInfo {
     pub supports_transfer: bool,
     /// Whether it understands [`super::Packet::Heartbeat`]; said in the same place.
     pub heartbeats: bool,
+    /// `None` for Apache's servers and earlier releases, which do not understand [`super::Packet::Sessions`].
+    pub instance: Option<Instance>,
+}
+
+/// The process that runs a learner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Instance {
+    /// Differs at each start, and so between a machine and its clone.
+    pub id: u64,
+    /// Its `currentEpoch`; `None` if it has lost or discarded its data.
+    pub current_epoch: Option<Epoch>,
 }
 
 /// Marks what a server of ours can do, behind what Apache reads of a record.
@@ -49,11 +60,8 @@ pub enum Transfer {
     Leaves,
     /// Leader to learner: a quorum follows without it.
     MayLeave,
-    /// Leader to learner: this session acts through another server now.
+    /// Leader to a learner without an [`Instance`]: this session has moved to another server.
     Moved(SessionId),
-    /// Leader to learner: the config that it commits next names another leader. It commits nothing
-    /// after that and serves nobody any more.
-    GivesUp,
 }
 
 impl Transfer {
@@ -66,7 +74,6 @@ impl Transfer {
             Self::Leaves => (Zxid::ZERO, 5, 0),
             Self::MayLeave => (Zxid::ZERO, 6, 0),
             Self::Moved(session) => (Zxid::ZERO, 7, session.0),
-            Self::GivesUp => (Zxid::ZERO, 8, 0),
         };
         let mut w = Writer::with_capacity(12);
         w.i32(step);
@@ -84,7 +91,7 @@ impl Transfer {
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
             7 => Some(Self::Moved(SessionId(sid.0))),
-            8 => Some(Self::GivesUp),
+            // 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,
         })
     }
@@ -114,9 +121,13 @@ impl LearnerInfo {
         let said = |can: bool, what: i32| if can { what } else { 0 };
         let capabilities =
             said(self.supports_transfer, SUPPORTS_TRANSFER) | said(self.heartbeats, HEARTBEATS);
-        if capabilities != 0 {
+        if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
+        }
+        if let Some(instance) = self.instance {
+            w.i64(instance.id.cast_signed());
+            w.i32(super::epoch_to_wire(instance.current_epoch));
         }
         w.into_bytes()
     }
@@ -130,9 +141,14 @@ impl LearnerInfo {
             )));
         }
         let config_version = if r.remaining() >= 8 { r.i64()? } else { 0 };
-        let capabilities = match r.remaining() >= 8 && r.i32()? == CAPABILITIES_MAGIC {
-            true => r.i32()?,
-            false => 0,
+        let is_extended = r.remaining() >= 8 && r.i32()? == CAPABILITIES_MAGIC;
+        let capabilities = if is_extended { r.i32()? } else { 0 };
+        let instance = match is_extended && r.remaining() >= 12 {
+            true => Some(Instance {
+                id: r.i64()?.cast_unsigned(),
+                current_epoch: super::epoch_of(r.i32()?),
+            }),
+            false => None,
         };
         Ok(Self {
             accepted_epoch: zxid.epoch(),
@@ -140,6 +156,7 @@ impl LearnerInfo {
             config_version,
             supports_transfer: capabilities & SUPPORTS_TRANSFER != 0,
             heartbeats: capabilities & HEARTBEATS != 0,
+            instance,
         })
     }
 }

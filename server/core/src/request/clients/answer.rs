@@ -8,8 +8,9 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{Id, SessionId, Xid};
 
 use super::conn::Waiting;
-use super::reply::{accepted, encode_outcome, says_moved};
-use super::{Clients, Released};
+use super::intake::PING_XID;
+use super::reply::{encode_outcome, says_moved};
+use super::{Clients, FrameKind, Released};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
 use crate::request::acl;
@@ -21,8 +22,16 @@ impl Clients {
     /// Answers whatever at the front of the queue waits for nothing more.
     pub(super) fn drain(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         let zxid = db.last_applied().to_wire();
-        while let Some(conn) = self.conns.get_mut(&id) {
-            match conn.queue.front() {
+        while let Some(conn) = self.conns.get(&id) {
+            let kind = match conn.queue.front() {
+                Some(Waiting::Read { xid: PING_XID, .. }) => FrameKind::PingReply,
+                // The close would drop a withheld frame.
+                Some(Waiting::Last { frame: Some(_), .. }) => {
+                    if !self.may_send(db, id, FrameKind::Reply) {
+                        return;
+                    }
+                    FrameKind::Reply
+                }
                 Some(
                     Waiting::Read { .. }
                     | Waiting::Error { .. }
@@ -31,7 +40,7 @@ impl Clients {
                     | Waiting::Known(_)
                     | Waiting::Last { .. }
                     | Waiting::Sync { done: true, .. },
-                ) => {}
+                ) => FrameKind::Reply,
                 Some(
                     Waiting::Connect
                     | Waiting::Write { .. }
@@ -39,7 +48,10 @@ impl Clients {
                     | Waiting::Sync { done: false, .. },
                 )
                 | None => return,
-            }
+            };
+            let Some(conn) = self.conns.get_mut(&id) else {
+                return;
+            };
             let session = conn.session;
             self.waiting -= 1;
             let frame = match conn.queue.pop_front() {
@@ -82,7 +94,7 @@ impl Clients {
                     return;
                 }
             };
-            out.push(Output::ToClient { conn: id, frame });
+            self.send(db, id, kind, frame, out);
         }
     }
 
@@ -120,7 +132,7 @@ impl Clients {
         out: &mut Outputs,
     ) -> Option<Released> {
         for change in changes {
-            self.tell(header, change, out);
+            self.tell(db, header, change, out);
         }
         let id = *self.by_session.get(&header.session)?;
         let ended = outcome == TxnOutcome::SessionClosed;
@@ -132,7 +144,7 @@ impl Clients {
     }
 
     /// Tells of a change those who watch and may read.
-    fn tell(&mut self, header: &TxnHeader, change: &Change, out: &mut Outputs) {
+    fn tell(&mut self, db: &Database, header: &TxnHeader, change: &Change, out: &mut Outputs) {
         for reported in watch::fire(&mut self.watches, change) {
             out.push(Output::Event(PeerEvent::WatchesFired {
                 kind: reported.event.kind,
@@ -145,8 +157,7 @@ impl Clients {
                     acl::permits(acl, perms::READ, &conn.identities, &self.settings)
                 });
                 if may_read {
-                    let frame = frame.clone();
-                    out.push(Output::ToClient { conn: id, frame });
+                    self.send(db, id, FrameKind::Notification, frame.clone(), out);
                 }
             }
         }
@@ -185,7 +196,7 @@ impl Clients {
         let unseen = self.bugs.resubmit_without_looking() && conn.suspended.is_some();
         if !mine || unseen {
             if !session_txn && !unseen {
-                self.doubt(id, header.xid, out);
+                self.close_if_suspended(id, out);
             }
             return None;
         }
@@ -197,11 +208,7 @@ impl Clients {
             self.auditor.write(conn, kept, Some(outcome.clone()), out);
         }
         if matches!(waited, Some(Waiting::Connect)) {
-            conn.open = true;
-            self.open += 1;
-            let frame = accepted(conn, false);
-            out.push(Output::ToClient { conn: id, frame });
-            return Some(Released::frames(id, self.held.take(&mut conn.held)));
+            return self.accept(db, id, out);
         }
         if says_moved(&outcome) {
             self.close(id, "the session continued on another server", out);
@@ -209,8 +216,12 @@ impl Clients {
         }
         let ended = outcome == TxnOutcome::SessionClosed;
         let frame = encode_outcome(header.xid, header.zxid, outcome);
-        out.push(Output::ToClient { conn: id, frame });
-        if !ended {
+        if ended {
+            // A client that has closed its session holds no lock.
+            self.flush(id, out);
+            out.push(Output::ToClient { conn: id, frame });
+        } else {
+            self.send(db, id, FrameKind::Reply, frame, out);
             self.drain(db, id, out);
         }
         None

@@ -96,7 +96,6 @@ mod tests {
     use zk_wire::{SessionId, Xid};
 
     use super::super::backlog::Backlog;
-    use super::super::presence::Presence;
     use super::*;
 
     /// A connection with a write under way that was asked for by alice.
@@ -115,7 +114,8 @@ mod tests {
             sasl: None,
             read_only: None,
             open: true,
-            presence: Presence::default(),
+            lease: None,
+            move_id: None,
             suspended: None,
             moved: false,
             closing: false,

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_wire::client::{ErrorCode, OpCode, Request};
+use zk_wire::quorum::MoveId;
 use zk_wire::{Id, SessionId, Xid};
 
 use super::backlog::Backlog;
-use super::presence::Presence;
+use super::lease::Lease;
 use crate::io::ConnId;
 use crate::sasl::DigestMd5;
 use crate::time::Mono;
@@ -70,12 +71,14 @@ pub(super) struct Conn {
     pub(super) read_only: Option<bool>,
     /// Whether the session is settled; until then frames are held.
     pub(super) open: bool,
-    /// Whether its client has been there all the time.
-    pub(super) presence: Presence,
+    /// `None` for a local session.
+    pub(super) lease: Option<Lease>,
     /// Without a leader that knows the session: frames are held, and this is when the connection
     /// closes at last.
     pub(super) suspended: Option<Mono>,
-    /// Whether the client is known to have come back on another connection.
+    /// The reconnect that opened this connection; `None` if it created its session, or the leader numbers no moves.
+    pub(super) move_id: Option<MoveId>,
+    /// True if a later reconnect of the session is known. Invariant: such a connection is never resumed.
     pub(super) moved: bool,
     /// Whether the last frame that counts has come: the end is in the queue.
     pub(super) closing: bool,

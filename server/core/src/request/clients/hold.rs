@@ -1,30 +1,29 @@
-//! Connections outlive the leader: what is kept of each while this server has none, and how it goes
-//! on under the next.
+//! Suspended connections: how a connection outlives its leader.
 //!
-//! A connection whose role ended is suspended. Pings are answered; every other frame is held. What
-//! was under way stays in its queue: the history that the next leader brings answers what came to
-//! be (`Clients::applied`), and what is left then never was, so it is asked again, once
-//! ([`Clients::resume`]). Where that cannot be known the connection closes.
+//! When a role ends, requests wait in the backlog, and pings are answered while the lease lasts (`lease.rs`). Writes in
+//! flight stay in the queue. The next leader's history answers those that were committed (`Clients::applied`). The rest
+//! can never commit, and are resubmitted once ([`Clients::resume`]). A connection closes if the outcome of a write is
+//! unknown, or if its session may have moved (`session/moves.rs`).
 //!
-//! Nobody asks the next leader to revalidate these sessions: the synchronized state has them or has
-//! not, and REVALIDATE would take a session away from the server to which its client has moved. The
-//! first write of each makes this server its owner, or fails because another is.
+//! Resumed sessions are not revalidated: REVALIDATE would take a session from the server that its client has moved to.
+//! The first write makes this server the owner, or fails because another one is.
 
 use std::collections::VecDeque;
 
+use zk_wire::SessionId;
 use zk_wire::client::{Request, Response};
-use zk_wire::{SessionId, Xid};
+use zk_wire::quorum::MoveId;
 
 use super::backlog::Totals;
 use super::conn::{Conn, Submission, Submitted, Waiting};
 use super::intake::PING_XID;
-use super::{Clients, Returning};
+use super::{Clients, FrameKind, Returning};
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::status::{HoldEnd, PeerEvent};
 use crate::time::Mono;
 
-/// What goes on when a session is settled: first what has to be asked again, then what was held.
+/// The requests of a connection that continues: first the writes to resubmit, then its backlog.
 #[derive(Debug)]
 pub(crate) struct Released {
     pub(crate) conn: ConnId,
@@ -53,7 +52,7 @@ pub(crate) enum Resume {
 }
 
 impl Conn {
-    /// Whether something is under way that may or may not have come to be.
+    /// True if a write is in flight and its outcome is unknown.
     fn writes_under_way(&self) -> bool {
         self.queue.iter().any(|waiting| {
             matches!(
@@ -77,8 +76,8 @@ impl Conn {
         })
     }
 
-    /// What never came to be is asked again, and then what was held.
-    fn go_on(&mut self, id: ConnId, held: &mut Totals, out: &mut Outputs) -> Released {
+    /// Resubmits the writes that were not committed, then the requests queued during the election.
+    fn resume(&mut self, id: ConnId, held: &mut Totals, out: &mut Outputs) -> Released {
         let submissions: VecDeque<Submission> = self
             .queue
             .iter()
@@ -99,15 +98,13 @@ impl Conn {
     }
 }
 
-/// What is certain of all connections when the next leader is established.
+/// What is proven for all suspended connections when the next leader is established.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sure {
-    /// What became of each write under way: nothing of it can come to be any more.
-    pub(crate) under_way: bool,
-    /// That no client moved to another server, to act or to look there, without this one knowing: its
-    /// owner would be forgotten by now, and what it asked here, however late it comes, would be done
-    /// behind what it did or saw there.
-    pub(crate) unmoved: bool,
+pub(crate) struct ResumeGuarantees {
+    /// Each write in flight is in the history, or can never commit.
+    pub(crate) writes_resolved: bool,
+    /// Each connection whose session has moved is marked, or the leader refuses its writes.
+    pub(crate) moves_known: bool,
 }
 
 fn is_ping(frame: &ClientFrame) -> bool {
@@ -137,7 +134,11 @@ impl Clients {
             self.watches = crate::watch::WatchTable::default();
         }
         let why = "this server lost its leader";
-        self.close_where(|conn| conn.moved || ends(conn.session), why, out);
+        self.close_where(
+            |conn| conn.open && conn.moved || ends(conn.session),
+            why,
+            out,
+        );
         for conn in self.conns.values_mut() {
             let half = u64::try_from(conn.timeout_ms).unwrap_or(0) / 2;
             let until = now.plus(self.hold.time_max_ms.min(half));
@@ -152,13 +153,24 @@ impl Clients {
         self.find_deadline();
     }
 
-    /// The client of this session came back through another server: what it asked here must not
-    /// outlive this epoch.
-    pub(crate) fn moved_away(&mut self, session: SessionId) {
-        let id = self.by_session.get(&session);
-        if let Some(conn) = id.and_then(|id| self.conns.get_mut(id)) {
-            conn.moved = true;
+    /// Marks the connection of a session as stale if `id` is a later reconnect than its own.
+    pub(crate) fn session_moved(&mut self, session: SessionId, id: MoveId) {
+        let conn = self.by_session.get(&session);
+        if let Some(conn) = conn.and_then(|conn| self.conns.get_mut(conn)) {
+            conn.moved |= conn.move_id < Some(id);
         }
+    }
+
+    /// The leader has made a connection the owner of its session, by the move `move_id`.
+    pub(crate) fn revalidated(&mut self, id: ConnId, move_id: Option<MoveId>) {
+        if let Some(conn) = self.conns.get_mut(&id) {
+            (conn.move_id, conn.moved) = (move_id, false);
+        }
+    }
+
+    /// Discards the lease renewal in flight, whose leader is gone.
+    pub(crate) fn abort_renewal(&mut self) {
+        self.renewals.abort();
     }
 
     /// Reads are served without a leader: held clients that asked for that come back for it. Those with
@@ -249,7 +261,7 @@ impl Clients {
         }
         if conn.open && is_ping(&frame) {
             let frame = Response::Empty.encode(PING_XID, db.last_applied().to_wire());
-            out.push(Output::ToClient { conn: id, frame });
+            self.send(db, id, FrameKind::PingReply, frame, out);
             return;
         }
         self.held.push(&mut conn.held, frame);
@@ -270,8 +282,7 @@ impl Clients {
     pub(crate) fn resume(
         &mut self,
         db: &Database,
-        sure: Sure,
-        now: Mono,
+        guarantees: ResumeGuarantees,
         out: &mut Outputs,
     ) -> (Vec<(Returning, Resume)>, Vec<Released>) {
         self.hold_until = None;
@@ -284,12 +295,10 @@ impl Clients {
             if conn.suspended.take().is_none() {
                 continue;
             }
-            let unmoved = sure.unmoved || conn.open && conn.presence.lasts(now, conn.timeout_ms);
-            conn.presence.forget_breaks();
-            let lost = (!sure.under_way && (conn.writes_under_way() || conn.holds_close()))
-                || (!unmoved && (conn.open || conn.writes_under_way()));
-            if lost {
+            if !guarantees.writes_resolved && (conn.writes_under_way() || conn.holds_close()) {
                 self.end_hold(id, HoldEnd::Unknowable, out);
+            } else if conn.open && (conn.moved || !guarantees.moves_known) {
+                self.end_hold(id, HoldEnd::Moved, out);
             } else if !conn.open {
                 let creating = matches!(conn.queue.front(), Some(Waiting::Connect));
                 let how = if creating {
@@ -303,12 +312,14 @@ impl Clients {
                     timeout_ms: conn.timeout_ms,
                 };
                 unsettled.push((returning, how));
+                self.begin_lease(id);
             } else if db.session_timeout_ms(conn.session).is_none() {
                 self.end_hold(id, HoldEnd::SessionGone, out);
             } else {
                 self.settle_wrongly(db, id, out);
+                self.hears(id);
                 if let Some(conn) = self.conns.get_mut(&id) {
-                    released.push(conn.go_on(id, &mut self.held, out));
+                    released.push(conn.resume(id, &mut self.held, out));
                 }
             }
         }
@@ -328,18 +339,11 @@ impl Clients {
         }
     }
 
-    /// A transaction of the session that is not the one that its connection waits for first: what is
-    /// asked later would be answered in the wrong order; or the client asked for it on another
-    /// connection, and what comes on this one is late.
-    pub(super) fn doubt(&mut self, id: ConnId, xid: Xid, out: &mut Outputs) {
-        let Some(conn) = self.conns.get_mut(&id) else {
-            return;
-        };
-        let waits = |w: &Waiting| matches!(w, Waiting::Write { xid: x, .. } if *x == xid);
-        if conn.suspended.is_some() {
+    /// Handles a transaction of the session that its connection does not wait for. If the connection is suspended, its
+    /// client has written through another one, or its replies would be out of order.
+    pub(super) fn close_if_suspended(&mut self, id: ConnId, out: &mut Outputs) {
+        if self.is_suspended(id) {
             self.end_hold(id, HoldEnd::Unknowable, out);
-        } else if conn.open && !conn.queue.iter().any(waits) {
-            conn.moved = true;
         }
     }
 }

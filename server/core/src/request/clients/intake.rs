@@ -11,6 +11,7 @@ use zk_wire::{Id, Xid};
 use super::Clients;
 use super::audit::Login;
 use super::conn::{Conn, Kept, Submission, Submitted, Waiting};
+use super::lease::Lease;
 use crate::config::AuthSettings;
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
@@ -29,8 +30,8 @@ const NO_ZXID: i64 = 0;
 const UNKNOWN_ZXID: i64 = -1;
 
 impl Clients {
-    /// Gives a frame back if it is to be handled now; else it is kept until the session is settled,
-    /// or comes after the last one that counts.
+    /// Gives a frame back if it is to be handled now; else it is kept until the session is settled or its lease
+    /// is renewed, or comes after the last one that counts.
     pub(crate) fn hold(
         &mut self,
         id: ConnId,
@@ -38,7 +39,7 @@ impl Clients {
         out: &mut Outputs,
     ) -> Option<ClientFrame> {
         let conn = self.conns.get_mut(&id)?;
-        if !conn.open {
+        if !conn.open || conn.lease.as_ref().is_some_and(Lease::is_withholding) {
             self.held.push(&mut conn.held, frame);
             if let Some(why) = self.held.excess(&self.hold) {
                 self.end_hold(id, why, out);

@@ -3,10 +3,11 @@
 
 use zk_wire::client::Request;
 
-use super::Clients;
+use super::{Clients, FrameKind};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
 use crate::status::{ClientLimit, PeerEvent};
+use crate::time::Mono;
 use crate::watch;
 
 impl Clients {
@@ -54,13 +55,15 @@ impl Clients {
             reached(ClientLimit::Watches, out);
             return false;
         }
-        let frames = missed.into_iter().map(|event| event.encode(None));
-        out.extend(frames.map(|frame| Output::ToClient { conn: id, frame }));
+        for event in missed {
+            self.send(db, id, FrameKind::Notification, event.encode(None), out);
+        }
         true
     }
 
     /// One input is handled from here on.
-    pub(crate) fn begin_turn(&mut self) {
+    pub(crate) fn begin_turn(&mut self, now: Mono) {
+        self.now = now;
         self.turn_bytes = 0;
     }
 

@@ -36,7 +36,10 @@ impl Clients {
             && !conn.closing
             && conn.suspended.is_none()
             && (conn.queue.is_empty() || self.bugs.shared_read_skips_the_queue())
-            && conn.presence.is_recent(now, conn.timeout_ms)
+            && conn
+                .lease
+                .as_ref()
+                .is_none_or(|lease| lease.is_fresh(conn.timeout_ms, now))
             && auth::is_enough(&self.settings, &conn.identities);
         if !is_ready {
             return None;

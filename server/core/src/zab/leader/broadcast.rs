@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use zk_wire::client::Request;
-use zk_wire::quorum::{Packet, Transfer};
+use zk_wire::quorum::Packet;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
+use super::confirmation::Confirmed;
 use super::container_manager::ContainerManager;
 use super::link::LinkState;
 use super::requests::Ask;
@@ -42,16 +43,19 @@ pub(super) enum Syncing {
 #[derive(Debug)]
 pub(crate) struct Broadcast {
     epoch: Epoch,
-    /// Last zxid that was given out.
+    /// Last zxid that was given out. Invariant: at least `committed`.
     pub(super) last: Zxid,
+    /// Invariant: it is applied here, and a quorum has it on disk.
     committed: Zxid,
     pub(super) outstanding: Outstanding,
-    /// Proposed and not committed, oldest first.
+    /// Invariant: the transactions after `committed` up to `last`, in order and without gaps.
     proposals: VecDeque<Entry>,
-    /// What each voter has acknowledged; acknowledging one acknowledges all before it.
+    /// What each voter has acknowledged; acknowledging one acknowledges all before it. Invariant: it came on the voter's
+    /// current link, so no TRUNC or SNAP can have removed it.
     acked: BTreeMap<Sid, Zxid>,
     pub(super) sessions: SessionTracker,
-    /// Syncs, each with the proposal whose commit it waits for, oldest first.
+    /// Syncs, each with the proposal whose commit it waits for. Invariant: sorted by that zxid, so that each is answered
+    /// before a later write of its connection is applied.
     syncs: VecDeque<(Zxid, Syncing)>,
     pub(super) cleanup: ContainerManager,
     /// A reconfiguration has made another the leader: this one commits nothing any more, and waits
@@ -113,7 +117,7 @@ impl Broadcast {
         self.acked.get(&sid).copied().unwrap_or_default()
     }
 
-    /// A voter has everything up to `zxid`, which is committed.
+    /// A voter has everything up to `zxid` on disk.
     pub(super) fn has_through(&mut self, sid: Sid, zxid: Zxid) {
         let acked = self.acked.entry(sid).or_default();
         *acked = (*acked).max(zxid);
@@ -168,7 +172,13 @@ impl Broadcast {
         if after <= self.committed {
             answer_sync(who, self, local, now, out);
         } else {
-            self.syncs.push_back((after, who));
+            assert!(
+                after <= self.last,
+                "a sync waits for {after}, behind {}",
+                self.last
+            );
+            let at = self.syncs.partition_point(|(other, _)| *other <= after);
+            self.syncs.insert(at, (after, who));
         }
     }
 
@@ -318,8 +328,12 @@ impl Leading {
         let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
         };
-        let acked = b.acked.entry(sid).or_default();
-        *acked = (*acked).max(zxid);
+        assert!(
+            zxid <= b.last,
+            "server {sid} acknowledges {zxid}, behind {}",
+            b.last
+        );
+        b.has_through(sid, zxid);
         self.commit_what_can_be(local, now, out)
     }
 
@@ -338,9 +352,14 @@ impl Leading {
                 break;
             };
             let zxid = entry.zxid();
-            while let Some(unsure) = self.unsure.pop_front_if(|unsure| unsure.after < zxid) {
-                // Whoever acknowledged this proposal follows since that was asked.
-                answer_sync(unsure.who, b, local, now, out);
+            assert!(
+                zxid > b.committed,
+                "{zxid} is committed after {}",
+                b.committed
+            );
+            // Before the commit: the replies on a connection are in the order of its requests.
+            while let Some(waiter) = self.confirmations.confirmed_by(zxid) {
+                waiter.run(b, local, now, out);
             }
             b.committed = zxid;
             let next = config_of(&entry).map(|next| {
@@ -349,13 +368,8 @@ impl Leading {
                 (next, leader)
             });
             let leader = next.as_ref().map(|(_, leader)| *leader);
-            let gives_up = leader.is_some_and(|leader| leader != me);
             for (id, link) in &self.links {
                 if link.stream_open() {
-                    if gives_up && link.supports_transfer {
-                        let packet = Packet::Transfer(Transfer::GivesUp);
-                        out.push(Output::ToLink { link: *id, packet });
-                    }
                     let packet = commit_packet(&entry, link.observer, leader);
                     out.push(Output::ToLink { link: *id, packet });
                 }
@@ -401,8 +415,8 @@ impl Leading {
         b.deposed_until.is_some()
     }
 
-    /// A sync is through when everything proposed before it is committed, and what waits for a
-    /// leadership transfer is proposed, too.
+    /// Answers a sync when the leadership is confirmed and all earlier requests are committed, including those that
+    /// wait for a leadership transfer.
     pub(super) fn sync(
         &mut self,
         who: Syncing,
@@ -416,18 +430,11 @@ impl Leading {
         let Some(who) = self.hold_sync(who) else {
             return Ok(());
         };
-        let sure = self.unsure.is_empty() && self.is_followed(local, now);
-        let Stage::Broadcast(b) = &mut self.stage else {
-            return Ok(());
+        let from = match who {
+            Syncing::Learner(link) => Some(link),
+            Syncing::Client(_) | Syncing::Session(_) => None,
         };
-        let after = b.last;
-        if sure {
-            b.sync_behind(after, who, local, now, out);
-        } else {
-            // A process that was stopped for a while hears its clients before it looks at the time, and
-            // the others may have another leader by now.
-            self.ask_followers(who, after, now);
-        }
+        self.confirm(Confirmed::Sync(who), from, local, now, out);
         Ok(())
     }
 }

@@ -3,18 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use zk_wire::quorum::{LearnerInfo, Packet};
+use zk_wire::quorum::{LearnerInfo, Packet, SessionPacket};
 use zk_wire::{Epoch, Zxid};
 
 use super::epoch_acks::EpochAcks;
 use super::late_promise::EPOCH_LEAP_MAX;
 use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
-use crate::io::{DiskOp, LinkId, Output, Outputs};
+use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::After;
 use crate::time::Now;
 use crate::zab::serve_learners::check_info;
+use crate::zab::sessions::send_sessions;
 
 impl Leading {
     /// A learner introduces itself.
@@ -27,7 +28,7 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), String> {
         check_info(info, local)?;
-        let known = self.epoch().unwrap_or(local.epochs.accepted);
+        let known = local.epochs.accepted.max(self.restored_into);
         if !is_plausible(info.accepted_epoch, known) {
             let promised = info.accepted_epoch;
             return Err(format!(
@@ -37,9 +38,14 @@ impl Leading {
         if let Some(link) = self.links.get_mut(&id) {
             link.sid = Some(info.sid);
             link.observer = observer;
+            let instance = info.instance.filter(|_| !local.cfg.like_apache);
+            link.instance = instance.map(|instance| instance.id);
             link.supports_transfer = info.supports_transfer;
             link.heartbeats = info.heartbeats;
             link.state = LinkState::AwaitEpoch;
+        }
+        if self.park_duplicate(id, local, out) {
+            return Ok(());
         }
         match self.epoch() {
             Some(epoch) => self.send_leader_info(id, epoch, out),
@@ -69,7 +75,12 @@ impl Leading {
         let Some(epoch) = self.epoch().filter(|epoch| promised > *epoch) else {
             return Ok(());
         };
+        // A server that does not name its current epoch may run on a restored backup, whose vote would win.
+        let may_be_restored = info.instance.is_none()
+            && promised.leaps_from(epoch)
+            && !local.cfg.bugs.restored_overrides_quorum();
         let insists = local.ensemble.is_voter(sid)
+            && !may_be_restored
             && is_plausible(promised, epoch)
             && self
                 .late_promises
@@ -107,12 +118,7 @@ impl Leading {
         }
         let epoch = *epoch;
         self.stage = Stage::Promising;
-        local.epochs.accepted = epoch;
-        local.disk(
-            DiskOp::AcceptedEpoch(epoch),
-            Some(After::EpochPromised(epoch)),
-            out,
-        );
+        local.accept_epoch(epoch, Some(After::EpochPromised(epoch)), out);
     }
 
     /// This server's own promise is durable: the epoch may be sent.
@@ -137,8 +143,11 @@ impl Leading {
         self.check_epoch_acks(local, now, out);
     }
 
-    fn send_leader_info(&mut self, id: LinkId, epoch: Epoch, out: &mut Outputs) {
+    pub(super) fn send_leader_info(&mut self, id: LinkId, epoch: Epoch, out: &mut Outputs) {
         if let Some(link) = self.links.get_mut(&id) {
+            if link.has_extensions() && matches!(self.stage, Stage::EpochAcks(_)) {
+                send_sessions(id, SessionPacket::ReportMoves, out);
+            }
             link.state = LinkState::ExpectAckEpoch;
             out.push(Output::ToLink {
                 link: id,
@@ -157,10 +166,10 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), String> {
-        let Some(link) = self.links.get_mut(&id) else {
+        let Some(sid) = self.links.get(&id).and_then(|link| link.sid) else {
             return Ok(());
         };
-        let Some(sid) = link.sid else { return Ok(()) };
+        self.supersede(id, sid, local, out);
         let Stage::EpochAcks(acks) = &mut self.stage else {
             self.start_sync(id, last_zxid, local, out);
             return Ok(());
@@ -173,11 +182,17 @@ impl Leading {
                     self.history_at_start
                 ));
             }
-            if !is_ahead && local.ensemble.is_voter(sid) {
+            // A restored history replaces the ensemble's only if a quorum has been restored or emptied.
+            let keeps_old_history = local.restored.is_some_and(|restored| {
+                last_zxid != Zxid::ZERO && last_zxid.epoch() != restored.epoch
+            });
+            if !is_ahead && !keeps_old_history && local.ensemble.is_voter(sid) {
                 acks.in_sync(sid, last_zxid);
             }
         }
-        link.state = LinkState::AwaitEpochAcks { last_zxid };
+        if let Some(link) = self.links.get_mut(&id) {
+            link.state = LinkState::AwaitEpochAcks { last_zxid };
+        }
         self.check_epoch_acks(local, now, out);
         Ok(())
     }
@@ -205,13 +220,13 @@ impl Leading {
         }
         let epoch = acks.epoch;
         self.first_config(epoch, local, out);
+        self.conclude_moves(epoch, local);
         self.stage = Stage::Synchronization {
             epoch,
             acked: BTreeSet::new(),
         };
         self.stage_deadline = now.mono.plus(local.ticks(local.cfg.init_limit));
-        local.epochs.current = epoch;
-        local.disk(DiskOp::CurrentEpoch(epoch), Some(After::EpochBegun), out);
+        local.begin_epoch(epoch, Some(After::EpochBegun), out);
         let waiting: Vec<(LinkId, Zxid)> = self
             .links
             .iter()

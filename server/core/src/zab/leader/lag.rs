@@ -121,19 +121,20 @@ impl Lag {
     }
 
     /// A PING was answered by a learner that does not acknowledge, while `last` was the last that it
-    /// was sent. Gives the time of the PING.
-    pub(crate) fn answered(&mut self, carries: Zxid, last: Zxid, now: Mono) -> Option<Mono> {
-        let ping = self.take_ping(carries)?;
+    /// was sent.
+    pub(crate) fn answered(&mut self, carries: Zxid, last: Zxid, now: Mono) {
+        let Some(ping) = self.take_ping(carries) else {
+            return;
+        };
         self.confirmed = self.confirmed.max(ping.behind);
         let late_ms = u64::try_from(now.since(ping.at).as_millis()).unwrap_or(u64::MAX);
         let txns = distance(self.confirmed, last);
         self.late = if txns == 0 { (0, 0) } else { (late_ms, txns) };
-        Some(ping.at)
     }
 
-    /// A PING was answered by a learner that acknowledges. Gives the time of the PING.
-    pub(crate) fn heard(&mut self, carries: Zxid) -> Option<Mono> {
-        self.take_ping(carries).map(|ping| ping.at)
+    /// A PING was answered by a learner that acknowledges.
+    pub(crate) fn heard(&mut self, carries: Zxid) {
+        self.take_ping(carries);
     }
 
     /// Answers come in the order of the PINGs. One that fits none says nothing.

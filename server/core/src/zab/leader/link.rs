@@ -1,7 +1,7 @@
 //! One learner as its leader sees it (`LearnerHandler`).
 
 use zk_wire::quorum::Packet;
-use zk_wire::{Sid, Zxid};
+use zk_wire::{Epoch, Sid, Zxid};
 
 use super::lag::Lag;
 use crate::heartbeat::Pulse;
@@ -17,6 +17,10 @@ pub(crate) enum LinkState {
     ExpectInfo,
     /// Nothing: the epoch is not fixed yet.
     AwaitEpoch,
+    /// Nothing: this link of another process with the same id must end first.
+    AwaitOlderLink(LinkId),
+    /// Nothing: it is told to discard its data.
+    Rejected,
     /// ACKEPOCH.
     ExpectAckEpoch,
     /// Nothing: the quorum of epoch acknowledgements is not complete.
@@ -42,6 +46,10 @@ pub(crate) enum LinkState {
 pub(crate) struct Link {
     pub(crate) sid: Option<Sid>,
     pub(crate) observer: bool,
+    /// The id of its process; `None` for Apache's servers and earlier releases.
+    pub(crate) instance: Option<u64>,
+    /// The `complete_since` of the move table that it has reported.
+    pub(crate) moves_since: Option<Epoch>,
     /// Whether it understands how the leadership is transferred.
     pub(crate) supports_transfer: bool,
     /// Whether it is about to stop.
@@ -55,8 +63,8 @@ pub(crate) struct Link {
     pub(crate) silent_at: Mono,
     /// What is heard of it.
     pub(crate) pulse: Pulse,
-    /// It certainly followed this leader at that time: what was sent then, it has answered.
-    pub(crate) follows_at: Mono,
+    /// The last round of leadership confirmation that it has answered.
+    pub(crate) answered_round: u64,
     /// One proposal that it has not acknowledged, and since when.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
     /// The end of the committed history that it was sent: it is durable with the acknowledgement of NEWLEADER.
@@ -75,6 +83,8 @@ impl Link {
         Self {
             sid: None,
             observer: false,
+            instance: None,
+            moves_since: None,
             supports_transfer: false,
             leaves: false,
             let_go: false,
@@ -82,7 +92,7 @@ impl Link {
             heartbeats: false,
             silent_at,
             pulse,
-            follows_at: now,
+            answered_round: 0,
             oldest_unacked: None,
             synced_to: Zxid::ZERO,
             sync: None,
@@ -108,6 +118,19 @@ impl Link {
             // Until its own first one comes.
             self.pulse.beats(local.heartbeat(0));
         }
+    }
+
+    /// Whether it understands session packets and rejections.
+    pub(crate) fn has_extensions(&self) -> bool {
+        self.instance.is_some()
+    }
+
+    pub(crate) fn has_acked_epoch(&self) -> bool {
+        matches!(self.state, LinkState::AwaitEpochAcks { .. })
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.state == LinkState::Serving
     }
 
     /// Who it is and when it was heard last.

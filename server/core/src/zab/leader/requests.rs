@@ -1,15 +1,13 @@
 //! What this leader's clients and its learners ask: each becomes an [`Ask`] to be proposed, or is
 //! answered at once.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zk_wire::client::{ErrorCode, OpCode, Request};
-use zk_wire::quorum::{ForwardedRequest, Packet, Transfer};
+use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket, probe_round};
 use zk_wire::{Id, SessionId, Xid, Zxid};
 
 use super::broadcast::Syncing;
-use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -18,6 +16,7 @@ use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
+use crate::zab::Renewer;
 
 /// A request on its way to becoming a transaction.
 #[derive(Debug)]
@@ -106,15 +105,9 @@ impl Leading {
         if self.serves_nobody() {
             return Ok(());
         }
-        let Stage::Broadcast(b) = &mut self.stage else {
-            return Ok(());
-        };
-        let (session, timeout_ms) = (who.session, who.timeout_ms);
-        let (before, owner) = (b.sessions.owner(session), Owner::Here);
-        let valid = b.sessions.reopen(session, timeout_ms, owner, now.mono);
-        if valid {
-            tell_moved(&self.links, session, before, owner, out);
-        }
+        let valid = self.move_session((who.session, who.timeout_ms), Owner::Here, local, now, out);
+        let move_id = local.moves.latest(who.session);
+        local.clients.revalidated(who.conn, move_id);
         // A refusal waits, too: a leader that was paused may not know the sessions of its successor.
         if !local.cfg.bugs.settles_before_sync() {
             return self.sync(Syncing::Session(who), local, now, out);
@@ -209,39 +202,43 @@ impl Leading {
         match packet {
             Packet::Ack(zxid) => self.learner_ack(id, zxid, local, now, out),
             Packet::PingReply { zxid, touched } => {
-                let asked_at = self.links.get_mut(&id).and_then(|link| {
-                    if link.observer {
-                        link.lag.answered(zxid, b.committed(), now.mono)
-                    } else {
-                        link.lag.heard(zxid)
-                    }
-                });
+                match self.links.get_mut(&id) {
+                    Some(link) if link.observer => link.lag.answered(zxid, b.committed(), now.mono),
+                    Some(link) => link.lag.heard(zxid),
+                    None => {}
+                }
                 for (session, timeout_ms) in touched {
                     b.sessions.touch(session, timeout_ms, now.mono);
                 }
-                match asked_at {
-                    Some(at) => self.follows(id, at, local, now, out),
-                    None => Ok(()),
+                match probe_round(zxid) {
+                    Some(round) => self.probe_answered(id, round, local, now, out),
+                    None => self.reject_duplicate(id, zxid, out),
                 }
+                Ok(())
+            }
+            Packet::Sessions(SessionPacket::Renew(touches)) => {
+                self.renew(Renewer::Learner(id), &touches, local, now, out);
+                Ok(())
             }
             Packet::Revalidate { .. } if serves_nobody => Ok(()),
             Packet::Revalidate {
                 session,
                 timeout_ms,
             } => {
-                let (before, owner) = (b.sessions.owner(session), Owner::Learner(id));
-                let valid = b.sessions.reopen(session, timeout_ms, owner, now.mono);
-                if valid {
-                    local.clients.moved_away(session);
-                    tell_moved(&self.links, session, before, owner, out);
-                }
+                let owner = Owner::Learner(id);
+                let valid = self.move_session((session, timeout_ms), owner, local, now, out);
                 let packet = Packet::Revalidated { session, valid };
                 out.push(Output::ToLink { link: id, packet });
                 Ok(())
             }
             Packet::Request(request) => self.learner_request(id, request, local, now, out),
             Packet::Transfer(step) => self.transfer_packet(id, step, local, now, out),
-            Packet::Heartbeat(beat) => self.learner_beats(id, beat, local, now, out),
+            Packet::Heartbeat(beat) => {
+                if let Some(link) = self.links.get_mut(&id) {
+                    link.pulse.beats(beat);
+                }
+                Ok(())
+            }
             Packet::Comparison(step) => self.comparison_packet(id, step, local, now, out),
             // As Apache does: what this server does not know is no reason to part.
             _ => Ok(()),
@@ -330,25 +327,5 @@ impl Leading {
             now,
             out,
         )
-    }
-}
-
-/// Tells the server through which a session acted that it acts through another one now: its
-/// connection there must not outlive this leadership, for the next leader knows no owner.
-fn tell_moved(
-    links: &BTreeMap<LinkId, Link>,
-    session: SessionId,
-    before: Option<Owner>,
-    after: Owner,
-    out: &mut Outputs,
-) {
-    for (id, link) in links {
-        let owner = Owner::Learner(*id);
-        // A session that has only read under this leader has no owner: it may have been anywhere.
-        let has_left = owner != after && before.is_none_or(|before| before == owner);
-        if has_left && link.supports_transfer && link.state == LinkState::Serving {
-            let packet = Packet::Transfer(Transfer::Moved(session));
-            out.push(Output::ToLink { link: *id, packet });
-        }
     }
 }

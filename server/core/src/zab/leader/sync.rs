@@ -15,6 +15,7 @@ use crate::local::history::SyncPlan;
 use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
+use crate::zab::sessions::send_moves;
 use crate::zab::synchronize::{self, Committed};
 
 /// A config that was proposed when this leadership began is in force now: NEWLEADER had it, and a quorum
@@ -119,7 +120,7 @@ impl Leading {
             return;
         };
         link.state = LinkState::ExpectNewLeaderAck;
-        let (sid, observer) = (link.sid, link.observer);
+        let (sid, observer, has_extensions) = (link.sid, link.observer, link.has_extensions());
         let proposed = self.stage.broadcast().filter(|_| !observer);
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
         link.lag.sync_sent(last_zxid, through);
@@ -134,16 +135,14 @@ impl Leading {
             from_disk,
         };
         let sync = committed.send(local, out);
-        if let Stage::Broadcast(broadcast) = &mut self.stage {
-            if let Some(sid) = sid {
-                broadcast.forget_acks(sid);
+        if let Some(broadcast) = self.stage.broadcast().filter(|_| !observer) {
+            for (zxid, txn) in broadcast.proposals() {
+                let packet = Packet::Proposal { zxid, txn };
+                out.push(Output::ToLink { link: id, packet });
             }
-            if !observer {
-                for (zxid, txn) in broadcast.proposals() {
-                    let packet = Packet::Proposal { zxid, txn };
-                    out.push(Output::ToLink { link: id, packet });
-                }
-            }
+        }
+        if has_extensions {
+            send_moves(id, local, out);
         }
         // A follower gets the proposal of a config that is not in force yet; an observer must not
         // believe in it before it is.
@@ -221,15 +220,15 @@ impl Leading {
                 link: id,
                 packet: Packet::UpToDate,
             });
-            if link.supports_transfer {
+            self.confirmations.probe(id, link, out);
+            if link.supports_transfer && !link.has_extensions() {
                 // It has missed which sessions moved while it was away, and still has their old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
                     let packet = Packet::Transfer(Transfer::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
                 }
             }
-            if let Some(before) = before {
-                // What it still has to say is said over the new connection.
+            if let Some(before) = before.filter(|_| local.cfg.bugs.superseded_link_counts()) {
                 self.drop_link(before, "it connected again".to_owned(), out);
             }
             self.let_go(local, out);

@@ -196,7 +196,7 @@ impl Leading {
         let link = self
             .links
             .iter()
-            .find(|(_, link)| link.sid == Some(to) && link.supports_transfer)
+            .find(|(_, link)| link.sid == Some(to) && link.supports_transfer && link.is_serving())
             .map(|(id, _)| *id);
         match link.filter(|_| directly) {
             Some(link) => {
@@ -245,8 +245,7 @@ impl Leading {
             | Step::Offer(_)
             | Step::Follow(_)
             | Step::MayLeave
-            | Step::Moved(_)
-            | Step::GivesUp => Ok(()),
+            | Step::Moved(_) => Ok(()),
         }
     }
 
@@ -330,11 +329,13 @@ impl Leading {
         let Some(transfer) = &self.transfer else {
             return Ok(());
         };
-        let gone = transfer.to != self.me
-            && !self
-                .links
-                .values()
-                .any(|link| link.sid == Some(transfer.to));
+        let gone = match transfer.progress {
+            Progress::Offered(link) => !self.links.contains_key(&link),
+            Progress::Finishing => {
+                let to = transfer.to;
+                to != self.me && !self.links.values().any(|link| link.sid == Some(to))
+            }
+        };
         let why = if gone {
             "the chosen server disconnected"
         } else if transfer.deadline <= now.mono {

@@ -1,18 +1,18 @@
 //! From the connection to UPTODATE (`Learner.registerWithLeader`, `Learner.syncWithLeader`).
 
 use zk_wire::membership::Membership;
-use zk_wire::quorum::{LearnerInfo, Packet};
+use zk_wire::quorum::{Instance, LearnerInfo, Packet, SessionPacket};
 use zk_wire::txn::Txn;
 use zk_wire::{Sid, Zxid};
 
-use super::new_leader::begin_epoch;
 use super::{Incoming, Learner, Stage};
 use crate::db::config_in;
 use crate::db::{Entry, HistoryState};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::After;
-use crate::status::Phase;
+use crate::session::MoveTable;
+use crate::status::{PeerEvent, Phase};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
@@ -22,12 +22,17 @@ impl Learner {
         if !matches!(self.stage, Stage::Connecting) {
             return;
         }
+        let instance = Instance {
+            id: local.cfg.seed,
+            current_epoch: local.has_vote().then_some(local.epochs.current),
+        };
         let info = LearnerInfo {
             accepted_epoch: local.epochs.accepted,
             sid: local.cfg.sid,
             config_version: local.ensemble.version(),
             supports_transfer: local.cfg.transfer,
             heartbeats: local.awake.has_heartbeats(),
+            instance: (!local.cfg.like_apache).then_some(instance),
         };
         let packet = if self.observer {
             Packet::ObserverInfo(info)
@@ -43,21 +48,47 @@ impl Learner {
     }
 
     /// The leader names its epoch: promised before it is answered, refused when an older one.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "unknown and misplaced packets are alike"
+    )]
     pub(super) fn leader_info(
         &mut self,
-        packet: &Packet,
+        packet: Packet,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let Packet::LeaderInfo(epoch) = *packet else {
-            return Err(RoleOver(format!("{packet:?} instead of LEADERINFO")));
+        let epoch = match packet {
+            Packet::LeaderInfo(epoch) => epoch,
+            Packet::Sessions(packet @ SessionPacket::ReportMoves) => {
+                self.session_packet(packet, local, out);
+                return Ok(());
+            }
+            Packet::DuplicateId => {
+                // Two disks that vote under one id would break the overlap of quorums.
+                local.fenced = local.has_vote() && local.ensemble.is_voter(local.cfg.sid);
+                let fenced = local.fenced;
+                out.push(Output::Event(PeerEvent::DuplicateId { fenced }));
+                return Err(RoleOver("another running server has its id".into()));
+            }
+            Packet::ForeignHistory => {
+                out.push(Output::Event(PeerEvent::ForeignHistory));
+                local.is_outvoted(out);
+                return Err(RoleOver("its data is not that of the live quorum".into()));
+            }
+            other => return Err(RoleOver(format!("{other:?} instead of LEADERINFO"))),
         };
-        if epoch < local.epochs.accepted {
-            let why = format!(
-                "the leader's epoch {epoch} is older than the accepted epoch {}",
-                local.epochs.accepted
-            );
-            return Err(RoleOver(why));
+        let accepted = local.epochs.accepted;
+        if epoch < accepted {
+            let remedy = match accepted.leaps_from(epoch) {
+                true => {
+                    "; if this data directory was restored or copied by mistake, stop this server and empty it"
+                }
+                false => "",
+            };
+            return Err(RoleOver(format!(
+                "the leader's epoch {epoch} is older than the accepted epoch {accepted}{remedy}"
+            )));
         }
         if epoch.leaps_from(local.epochs.current) {
             local.was_left_behind(out);
@@ -70,19 +101,18 @@ impl Learner {
             return Ok(());
         }
         // Who may have lost what it acknowledged says nothing about the newest history.
-        let supports = local.has_vote() || bugs.lost_history_supports();
+        let vote = local.ballot.vote;
+        let may_support = local
+            .restored
+            .is_none_or(|own| vote.is_for_restored(own.epoch));
+        let supports = local.has_vote() && may_support || bugs.lost_history_supports();
         let reply = supports.then_some(local.epochs.current);
         if bugs.lost_history_trusted_too_early() {
             local.worth.history_state = HistoryState::Whole;
         }
-        local.epochs.accepted = epoch;
         self.stage = Stage::Promising { epoch, reply };
         self.last_zxid = local.history_end();
-        local.disk(
-            DiskOp::AcceptedEpoch(epoch),
-            Some(After::AckEpoch(self.link)),
-            out,
-        );
+        local.accept_epoch(epoch, Some(After::AckEpoch(self.link)), out);
         Ok(())
     }
 
@@ -121,6 +151,8 @@ impl Learner {
         let Stage::FirstSync { epoch } = self.stage else {
             return Ok(());
         };
+        // The leader's table replaces it. A leader that sends none does not replicate its moves.
+        local.moves = MoveTable::default();
         match packet {
             Packet::Diff(_) if local.worth.wants_snapshot => {
                 return Err(RoleOver(
@@ -203,6 +235,10 @@ impl Learner {
                 self.pulse.beats(beat);
                 Ok(())
             }
+            Packet::Sessions(packet) => {
+                self.session_packet(packet, local, out);
+                Ok(())
+            }
             // PING and whatever else is not for this phase.
             _ => Ok(()),
         }
@@ -223,7 +259,7 @@ impl Learner {
         }
         let (epoch, mut incoming) = (*epoch, std::mem::take(incoming));
         if local.cfg.bugs.current_epoch_too_late() {
-            begin_epoch(epoch, local, None, out);
+            local.begin_epoch(epoch, None, out);
         }
         let packet = Packet::Ack(Zxid::new(epoch, 0));
         out.push(Output::ToLink {

@@ -1,6 +1,6 @@
 //! The mistakes at NEWLEADER that can be made on purpose (`crate::bugs`): other steps, or another order.
 
-use super::new_leader::{Step, begin_epoch};
+use super::new_leader::Step;
 use super::{Learner, Stage};
 use crate::db::{Entry, HistoryState};
 use crate::io::{DiskOp, Outputs};
@@ -70,7 +70,7 @@ impl Learner {
             return Ok(());
         };
         match mistake {
-            Mistake::WriteEpoch => begin_epoch(*epoch, local, None, out),
+            Mistake::WriteEpoch => local.begin_epoch(*epoch, None, out),
             Mistake::AckAtOnce => self.durable(ack, out),
             Mistake::LogLate => {
                 for late in std::mem::take(&mut local.late) {

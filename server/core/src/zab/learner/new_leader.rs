@@ -1,12 +1,12 @@
 //! NEWLEADER: the history goes to disk first, then the epoch, and then the acknowledgement leaves.
 
 use bytes::Bytes;
-use zk_wire::{Epoch, Zxid};
+use zk_wire::Zxid;
 
 use super::mistakes::{self, Mistake};
 use super::{Incoming, Learner, Stage};
-use crate::db::HistoryState;
-use crate::io::{DiskOp, Outputs};
+use crate::db::{Entry, HistoryState, parse_config};
+use crate::io::Outputs;
 use crate::local::Local;
 use crate::local::disk::After;
 use crate::time::Now;
@@ -37,6 +37,12 @@ impl Learner {
         let Stage::Syncing { incoming, .. } = &mut self.stage else {
             return Ok(());
         };
+        if self.via_master && !self.leader_confirms {
+            // Such a master passes touches on with the leader's next PING, so no barrier can confirm them.
+            local.ballot.bypass_masters = true;
+            let why = "its observer master cannot renew session leases, so it connects to the leader instead";
+            return Err(RoleOver(why.into()));
+        }
         incoming.new_leader = true;
         let from_snapshot = incoming.snapshot.is_some();
         if let Some(database) = incoming.snapshot.take() {
@@ -71,27 +77,25 @@ impl Learner {
         match step {
             Step::LogHistory => log_committed(incoming, from_snapshot, local, out)?,
             Step::SeeConfig => {
-                if let Some(text) = config {
-                    incoming.config = local.see_config_text(text, out);
-                    self.leader_config.clone_from(&incoming.config);
+                // A text that is no config is ignored, as Apache does.
+                incoming.config = config.and_then(|text| parse_config(text));
+                self.leader_config.clone_from(&incoming.config);
+                if let Some(next) = &incoming.config {
+                    // An open proposal counts once it is logged. Otherwise this server could activate it as the next
+                    // leader without its transaction.
+                    let is_open = |entry: &Entry| entry.zxid().to_wire() == next.version;
+                    let seen = match incoming.staged.iter().any(is_open) {
+                        true => local.ensemble.committed(),
+                        false => next,
+                    };
+                    local.see_config(seen.clone(), out);
                 }
             }
-            Step::BeginEpoch => begin_epoch(*epoch, local, Some(ack), out),
+            Step::BeginEpoch => local.begin_epoch(*epoch, Some(ack), out),
             Step::Mistake(mistake) => self.make(mistake, ack, local, out)?,
         }
         Ok(())
     }
-}
-
-/// Writes `currentEpoch`.
-pub(super) fn begin_epoch(
-    epoch: Epoch,
-    local: &mut Local,
-    after: Option<After>,
-    out: &mut Outputs,
-) {
-    local.epochs.current = epoch;
-    local.disk(DiskOp::CurrentEpoch(epoch), after, out);
 }
 
 /// Logs the proposals whose commit came; the others stay. They are part of the leader's history,

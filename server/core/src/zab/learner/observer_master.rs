@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, Packet, Transfer};
+use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, Packet, SessionPacket};
 use zk_wire::{SessionId, Sid, Zxid};
 
 use super::revalidations::Asked;
@@ -18,7 +18,9 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::{Local, ends_session};
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
+use crate::zab::Renewer;
 use crate::zab::serve_learners::{check_info, commit_packet};
+use crate::zab::sessions::{send_moves, send_sessions};
 use crate::zab::synchronize::{self, Committed};
 
 /// What an observer must send next.
@@ -40,7 +42,9 @@ enum ObserverLinkState {
 #[derive(Debug)]
 struct ObserverLink {
     sid: Option<Sid>,
-    /// Whether it understands [`Packet::Transfer`].
+    /// Whether it understands [`Packet::Sessions`].
+    has_extensions: bool,
+    /// Whether it understands [`Packet::Comparison`].
     supports_transfer: bool,
     /// Whether it understands heartbeats.
     heartbeats: bool,
@@ -88,6 +92,17 @@ impl ObserverMaster {
     /// come through another. If it does not live, the answer forgets it.
     pub(super) fn returns_to(&mut self, session: SessionId, sid: Sid) {
         self.through.insert(session, sid);
+    }
+
+    /// Closes the other links of the observer on `link`. A delayed write on one of them could otherwise be executed after
+    /// its client has reconnected and synced.
+    fn supersede(&mut self, link: LinkId, out: &mut Outputs) {
+        let sid = self.observers.get(&link).and_then(|observer| observer.sid);
+        let is_older = |id: &LinkId, other: &mut ObserverLink| *id != link && other.sid == sid;
+        for (link, _) in self.observers.extract_if(.., is_older) {
+            let why = "it connected again".to_owned();
+            out.push(Output::CloseLink { link, why });
+        }
     }
 
     /// Whether a request of `session` may come through this observer.
@@ -169,6 +184,7 @@ impl Learner {
         let limit = local.ticks(local.cfg.init_limit + local.cfg.sync_limit);
         let observer = ObserverLink {
             sid: None,
+            has_extensions: false,
             supports_transfer: false,
             heartbeats: false,
             state: ObserverLinkState::ExpectInfo,
@@ -233,6 +249,7 @@ impl Learner {
             }
             (ObserverLinkState::ExpectAckEpoch, Packet::AckEpoch { last_zxid, .. }) => {
                 observer.state = ObserverLinkState::AwaitCommit { last_zxid };
+                observer_master.supersede(link, out);
                 sync_observers(observer_master, local, out);
                 Ok(())
             }
@@ -294,11 +311,13 @@ impl Learner {
                     observer_master.returns_to(session, sid);
                 }
                 local.clients.leave_to_another(session, out);
-                tell_moved(observer_master, session, Some(link), out);
                 self.revalidations.asked(Asked::ObserverLink(session, link));
                 self.ask_about(session, timeout_ms, out);
             }
-            Packet::Request(request) => self.observer_request(link, request, out),
+            Packet::Request(request) => self.observer_request(link, request, local, out),
+            Packet::Sessions(SessionPacket::Renew(touched)) => {
+                self.renew(Renewer::Learner(link), touched, local, out);
+            }
             // As Apache does: what this server does not know is no reason to part.
             _ => {}
         }
@@ -354,12 +373,20 @@ impl Learner {
         }
     }
 
-    fn observer_request(&mut self, link: LinkId, request: ForwardedRequest, out: &mut Outputs) {
+    fn observer_request(
+        &mut self,
+        link: LinkId,
+        request: ForwardedRequest,
+        local: &mut Local,
+        out: &mut Outputs,
+    ) {
         let Some(observer_master) = &self.observer_master else {
             return;
         };
         match OpCode::from_wire(request.op) {
-            Some(OpCode::Sync) => self.syncs.push_back(Syncing::ObserverLink(link)),
+            Some(OpCode::Sync) => {
+                return self.sync(Syncing::ObserverLink(link), request, local, out);
+            }
             // They ask for no owner.
             Some(OpCode::CloseSession | OpCode::CreateSession) => {}
             // The client acts through another server by now and waits for no answer here.
@@ -385,6 +412,8 @@ impl Learner {
         }
         let link = match asked {
             Asked::Client(who) => {
+                let move_id = local.moves.latest(session);
+                local.clients.revalidated(who.conn, move_id);
                 // The client hears of it when the sync behind its question is through.
                 if local.cfg.bugs.settles_before_sync() {
                     local.settle_session(who.conn, valid, out);
@@ -456,11 +485,13 @@ impl Learner {
         }
     }
 
-    /// A session acts through another server now: what is left of it here must not outlive the leader.
-    pub(super) fn moved_away(&self, session: SessionId, local: &mut Local, out: &mut Outputs) {
-        local.clients.moved_away(session);
-        if let Some(observer_master) = &self.observer_master {
-            tell_moved(observer_master, session, None, out);
+    /// Passes a session packet of the leader on to the observers that have a move table.
+    pub(super) fn relay_to_observers(&self, packet: &SessionPacket, out: &mut Outputs) {
+        let observers = self.observer_master.iter().flat_map(|m| &m.observers);
+        for (link, observer) in observers {
+            if observer.has_extensions && observer.stream_open() {
+                send_sessions(*link, packet.clone(), out);
+            }
         }
     }
 
@@ -494,6 +525,7 @@ fn observer_info(
         ));
     }
     observer.sid = Some(info.sid);
+    observer.has_extensions = info.instance.is_some() && !local.cfg.like_apache;
     observer.supports_transfer = info.supports_transfer;
     observer.heartbeats = info.heartbeats;
     observer.state = ObserverLinkState::ExpectAckEpoch;
@@ -522,6 +554,9 @@ fn sync_observers(observer_master: &mut ObserverMaster, local: &Local, out: &mut
             from_disk: &[],
         };
         let sync = committed.send(local, out);
+        if observer.has_extensions {
+            send_moves(*link, local, out);
+        }
         let config = local.ensemble.text();
         let packet = Packet::NewLeader {
             zxid: Zxid::new(epoch, 0),
@@ -535,26 +570,5 @@ fn sync_observers(observer_master: &mut ObserverMaster, local: &Local, out: &mut
             synchronize::note(sid, sync, out);
         }
         observer.state = ObserverLinkState::ExpectNewLeaderAck;
-    }
-}
-
-/// Tells observers that a session acts elsewhere now, but for the one through which it does.
-fn tell_moved(
-    observer_master: &ObserverMaster,
-    session: SessionId,
-    but: Option<LinkId>,
-    out: &mut Outputs,
-) {
-    for (link, observer) in &observer_master.observers {
-        if observer.supports_transfer
-            && observer.state == ObserverLinkState::Serving
-            && Some(*link) != but
-        {
-            let packet = Packet::Transfer(Transfer::Moved(session));
-            out.push(Output::ToLink {
-                link: *link,
-                packet,
-            });
-        }
     }
 }

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use zk_wire::client::OpCode;
-use zk_wire::jute::Writer;
-use zk_wire::quorum::{Comparison, ForwardedRequest, Packet, Transfer};
+use zk_wire::quorum::{Comparison, ForwardedRequest, Packet, Transfer, probe_round};
 use zk_wire::txn::TxnBody;
 use zk_wire::{SessionId, Sid, Xid, Zxid};
 
+use super::barrier::own_sync;
 use super::handshake::{check_follows, decode};
 use super::revalidations::Asked;
 use super::{Learner, Stage, Syncing};
@@ -57,8 +57,12 @@ impl Learner {
                 self.apply(&entry, None, local, now, out)
             }
             Packet::Ping { zxid } => {
-                self.ping_observers(local, now, out);
-                let touched = std::mem::take(&mut self.touched).into_iter().collect();
+                // Probes can be frequent, and each report makes the next read of a session take the lock.
+                let mut touched = Vec::new();
+                if probe_round(zxid).is_none() {
+                    self.ping_observers(local, now, out);
+                    touched.extend(std::mem::take(&mut self.touched));
+                }
                 let packet = Packet::PingReply { zxid, touched };
                 out.push(Output::ToLink {
                     link: self.link,
@@ -77,32 +81,13 @@ impl Learner {
                 self.beat(local, out);
                 Ok(())
             }
-            Packet::Sync => {
-                self.synced(local, now, out);
+            Packet::Sync => self.sync_answered(local, now, out),
+            Packet::Sessions(packet) => {
+                self.session_packet(packet, local, out);
                 Ok(())
             }
             // As Apache does: what this server does not know is no reason to part.
             _ => Ok(()),
-        }
-    }
-
-    /// The oldest sync is through.
-    fn synced(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
-        match self.syncs.pop_front() {
-            Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
-            Some(Syncing::ObserverLink(link)) => self.observer_synced(link, out),
-            Some(Syncing::Return(conn)) => {
-                let Some((who, is_alive)) = self.revalidations.synced(conn) else {
-                    return;
-                };
-                if local.settle_session(conn, is_alive, out) {
-                    // Its client hears of it only now.
-                    let (session, timeout_ms) = (who.session, who.timeout_ms);
-                    local.local_sessions.touch(session, timeout_ms, now.mono);
-                    self.touched.insert(session, timeout_ms);
-                }
-            }
-            None => {}
         }
     }
 
@@ -145,15 +130,11 @@ impl Learner {
                 out.push(Output::Event(PeerEvent::MayLeave));
                 return Ok(());
             }
-            Transfer::Moved(session) => {
-                self.moved_away(session, local, out);
-                return Ok(());
-            }
-            Transfer::GivesUp => {
-                self.leader_gives_up = true;
-                return Ok(());
-            }
-            Transfer::Follow(_) | Transfer::Accepted | Transfer::Refused | Transfer::Leaves => {
+            Transfer::Follow(_)
+            | Transfer::Accepted
+            | Transfer::Refused
+            | Transfer::Leaves
+            | Transfer::Moved(_) => {
                 return Ok(());
             }
         };
@@ -274,14 +255,14 @@ impl Learner {
         local.apply_committed(entry, out);
         self.tell_if_it_differs(local, now, out);
         self.tell_observers(entry, leader, local, out);
+        if self.barrier_session == Some(entry.txn.header.session) {
+            self.complete_sync(local, now, out);
+        }
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
             // #[gamma::skip(logical.and_to_or, reason = "a leader is designated exactly when it is another one")]
             let stays = leader == self.leader && local.ballot.designated.is_none();
-            if !stays && self.leader_gives_up {
-                local.resuming.epoch_end.given_up();
-            }
             if !stays || !local.clients.can_hold() || local.role_change.is_some() {
                 return Err(RoleOver("the members changed".into()));
             }
@@ -298,7 +279,7 @@ impl Learner {
     }
 
     /// A request of one of this server's clients that the leader has to see.
-    pub(crate) fn submit(&mut self, submission: Submission, out: &mut Outputs) {
+    pub(crate) fn submit(&mut self, submission: Submission, local: &mut Local, out: &mut Outputs) {
         let Submission {
             conn,
             session,
@@ -310,21 +291,20 @@ impl Learner {
             Submitted::Write(request, body) => (request.op(), body),
             Submitted::Undecodable(op, body) => (op, body),
             Submitted::Close => (OpCode::CloseSession, Bytes::new()),
-            Submitted::Sync(body) => {
-                self.syncs.push_back(Syncing::Client(conn));
-                (OpCode::Sync, body)
-            }
+            Submitted::Sync(body) => (OpCode::Sync, body),
         };
-        self.forward(
-            ForwardedRequest {
-                session,
-                xid,
-                op: op.to_wire(),
-                body,
-                auth: auth.to_vec(),
-            },
-            out,
-        );
+        let request = ForwardedRequest {
+            session,
+            xid,
+            op: op.to_wire(),
+            body,
+            auth: auth.to_vec(),
+        };
+        if op == OpCode::Sync {
+            self.sync(Syncing::Client(conn), request, local, out);
+        } else {
+            self.forward(request, out);
+        }
     }
 
     /// A new session of one of this server's clients.
@@ -352,36 +332,19 @@ impl Learner {
     /// A client of this server comes back with its session: the leader decides. It goes on when a
     /// sync behind that is through: then whatever its earlier connections had asked, from wherever,
     /// is applied here or was refused.
-    pub(crate) fn reopen_session(&mut self, who: Returning, me: Sid, out: &mut Outputs) {
+    pub(crate) fn reopen_session(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
         if let Some(observer_master) = &mut self.observer_master {
-            observer_master.returns_to(who.session, me);
+            observer_master.returns_to(who.session, local.cfg.sid);
         }
         self.revalidations.asked(Asked::Client(who));
         self.ask_about(who.session, who.timeout_ms, out);
-        self.sync_before(who, out);
+        self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
     }
 
     /// The same for a session that nobody else knows.
-    pub(crate) fn return_local(&mut self, who: Returning, out: &mut Outputs) {
+    pub(crate) fn return_local(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
         self.revalidations.is_alive(who);
-        self.sync_before(who, out);
-    }
-
-    /// Begins the sync behind which a client goes on.
-    fn sync_before(&mut self, who: Returning, out: &mut Outputs) {
-        self.syncs.push_back(Syncing::Return(who.conn));
-        let mut body = Writer::with_capacity(5);
-        body.string("/");
-        self.forward(
-            ForwardedRequest {
-                session: who.session,
-                xid: Xid(0),
-                op: OpCode::Sync.to_wire(),
-                body: body.into_bytes(),
-                auth: Vec::new(),
-            },
-            out,
-        );
+        self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
     }
 
     /// Asks the leader whether a session lives, and may act through this server.

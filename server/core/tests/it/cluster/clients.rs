@@ -30,7 +30,7 @@ impl Cluster {
         self.next_conn += 1;
         let request = ConnectRequest {
             last_zxid_seen: Zxid::ZERO,
-            timeout_ms: 6000,
+            timeout_ms: self.session_timeout_ms,
             session: old.map(|o| o.session),
             password: old.map_or(Bytes::new(), |o| Bytes::copy_from_slice(&o.password)),
             read_only: Some(self.wants_read_only),

@@ -1,7 +1,7 @@
 //! The disk of a member, which never fails.
 
 use bytes::Bytes;
-use zk_core::db::Entry;
+use zk_core::db::{Entry, restored_epoch};
 use zk_core::{Configs, Database, DiskOp, DiskSeq, HistoryState, Input, RecoveryBuilder};
 use zk_wire::recovery::RecoverySink;
 use zk_wire::txn::Txn;
@@ -21,6 +21,16 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
+    /// The directory that a restore makes from a backup of this disk which ends at `time_ms`.
+    pub(crate) fn restored(mut self, time_ms: i64) -> Self {
+        let db = self.recover(true).database;
+        let epoch = restored_epoch(db.last_applied()).unwrap();
+        let txns = db.restore_txns(epoch, time_ms);
+        self.log.extend(txns.iter().map(Txn::encode));
+        (self.accepted, self.current, self.configs) = (epoch, epoch, None);
+        self
+    }
+
     pub(super) fn carry_out(&mut self, seq: DiskSeq, op: DiskOp) -> Input {
         match op {
             DiskOp::Append { raw, .. } => {

@@ -1,7 +1,8 @@
 //! Members that are killed or cut off, and disks that are changed behind their backs.
 
-use zk_core::Input;
+use zk_core::{Input, LinkId};
 use zk_wire::Sid;
+use zk_wire::quorum::{Packet, SessionPacket};
 
 use super::{Cluster, Disk};
 
@@ -41,6 +42,24 @@ impl Cluster {
         let member = self.members.get_mut(&Sid(sid)).unwrap();
         member.peer = member.cut_off.take();
         self.settle();
+    }
+
+    /// Whether a packet that `from` sends is lost on a stalled link.
+    pub(super) fn is_lost(&mut self, from: Sid, link: LinkId, packet: &Packet) -> bool {
+        if self.loses_touches != Some(from.0) {
+            return false;
+        }
+        if matches!(packet, Packet::Sessions(SessionPacket::Renew(_)))
+            || matches!(packet, Packet::PingReply { touched, .. } if !touched.is_empty())
+        {
+            self.stalled.insert(link);
+        }
+        self.stalled.contains(&link)
+    }
+
+    /// Whether a learner is connected to a leader or an observer master.
+    pub(crate) fn has_link(&self, learner: i64) -> bool {
+        self.links.iter().any(|link| link.0 == Sid(learner))
     }
 
     /// A server that stopped loses its disk.

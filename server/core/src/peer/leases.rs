@@ -1,0 +1,30 @@
+//! Sends the lease renewals of this server's connections to the leader (`request/clients/lease.rs`).
+
+use super::{Peer, Role};
+use crate::io::Outputs;
+use crate::time::{Mono, Now};
+use crate::zab::Renewer;
+
+impl Peer {
+    /// When the next batch of renewals is due. Without a leader, renewals wait.
+    pub(super) fn renewal_deadline(&self) -> Option<Mono> {
+        let local = &self.local;
+        local.clients.renewal_deadline().filter(|_| local.serving)
+    }
+
+    /// Sends the next batch if it is due.
+    pub(super) fn renew_leases(&mut self, now: Now, out: &mut Outputs) {
+        let local = &mut self.local;
+        if !local.serving {
+            return;
+        }
+        let Some(touches) = local.clients.begin_renewal() else {
+            return;
+        };
+        match &mut self.role {
+            Role::Leading(leading) => leading.renew(Renewer::Local, &touches, local, now, out),
+            Role::Learner(learner) => learner.renew(Renewer::Local, touches, local, out),
+            Role::Draining | Role::Looking(_) => unreachable!("a server serves without a leader"),
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The move table: the latest reconnect of each session, replicated in the memory of a quorum.
+//!
+//! Only the leader of an epoch knows which server owns a session. A connection that outlives that leader needs other
+//! evidence that its client has not moved. Otherwise a delayed write on it could be executed after the client has
+//! reconnected elsewhere, synced, and seen that the write did not happen.
+//!
+//! The leader sends each reconnect to all learners before it answers the client's next sync, which takes a quorum round
+//! trip on the same links. So a quorum has every move that a client can rely on. The next leader merges the tables of a
+//! quorum and sends the result to each learner. A server that restarts, or follows a leader without a move table,
+//! covers no epoch until it gets a table again.
+
+use std::collections::BTreeMap;
+
+use zk_wire::quorum::{MoveId, SESSIONS_PER_PACKET, SessionPacket};
+use zk_wire::{Epoch, SessionId};
+
+use crate::ensemble::Ensemble;
+
+/// The moves that this server knows.
+#[derive(Debug, Default)]
+pub(crate) struct MoveTable {
+    /// At most one entry per live session. An entry only grows.
+    latest: BTreeMap<SessionId, MoveId>,
+    /// Invariant: `latest` has every move of this epoch and later ones that this server has acknowledged, or that a
+    /// quorum had acknowledged when this server got the table. `None`: nothing is known to be complete.
+    pub(crate) complete_since: Option<Epoch>,
+}
+
+impl MoveTable {
+    /// Records a reconnect, unless a later one is known.
+    pub(crate) fn record(&mut self, session: SessionId, id: MoveId) {
+        let latest = self.latest.entry(session).or_insert(id);
+        *latest = (*latest).max(id);
+    }
+
+    /// The latest reconnect of a session.
+    pub(crate) fn latest(&self, session: SessionId) -> Option<MoveId> {
+        self.latest.get(&session).copied()
+    }
+
+    /// Forgets a session that has ended.
+    pub(crate) fn remove(&mut self, session: SessionId) {
+        self.latest.remove(&session);
+    }
+
+    /// The whole table as packets.
+    pub(crate) fn packets(&self) -> Vec<SessionPacket> {
+        let moves: Vec<_> = self.latest.iter().map(|(s, id)| (*s, *id)).collect();
+        let parts = moves.chunks(SESSIONS_PER_PACKET);
+        let complete_since = self.complete_since;
+        parts
+            .map(|part| SessionPacket::Moves(part.to_vec()))
+            .chain([SessionPacket::MovesEnd { complete_since }])
+            .collect()
+    }
+
+    /// Concludes the merge of the tables that servers reported to the leader of `epoch`, each with its
+    /// `complete_since`. The result covers an epoch if a quorum of them does: that quorum overlaps the one that
+    /// acknowledged any move.
+    pub(crate) fn merged(
+        &mut self,
+        epoch: Epoch,
+        reports: &BTreeMap<zk_wire::Sid, Epoch>,
+        ensemble: &Ensemble,
+    ) {
+        let has_quorum = |since: &Epoch| {
+            ensemble.is_quorum_of(|sid| reports.get(&sid).is_some_and(|report| report <= since))
+        };
+        let covered = reports.values().copied().filter(has_quorum);
+        self.complete_since = Some(covered.fold(epoch, Epoch::min));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Sid;
+
+    use super::*;
+    use crate::bugs::Bugs;
+    use crate::ensemble::tests::members;
+
+    fn id(epoch: u32, counter: u64) -> MoveId {
+        let epoch = Epoch(epoch);
+        MoveId { epoch, counter }
+    }
+
+    #[test]
+    fn the_latest_move_wins_in_any_order() {
+        let mut table = MoveTable::default();
+        for id in [id(1, 9), id(2, 1), id(1, 10)] {
+            table.record(SessionId(1), id);
+        }
+        assert_eq!(table.latest(SessionId(1)), Some(id(2, 1)));
+        table.remove(SessionId(1));
+        assert_eq!(table.latest(SessionId(1)), None);
+    }
+
+    #[test]
+    fn a_merged_table_covers_the_epochs_that_a_quorum_covers() {
+        let ensemble = Ensemble::new(members(&[1, 2, 3], 0), Sid(1), Bugs::default());
+        let cases: [(&[(i64, u32)], u32); 5] = [
+            (&[], 9),
+            (&[(1, 2)], 9),
+            (&[(1, 2), (7, 2)], 9),
+            (&[(1, 2), (2, 5)], 5),
+            (&[(1, 2), (2, 5), (3, 3)], 3),
+        ];
+        for (reports, expected) in cases {
+            let report = |(sid, since): &(i64, u32)| (Sid(*sid), Epoch(*since));
+            let mut table = MoveTable::default();
+            table.merged(Epoch(9), &reports.iter().map(report).collect(), &ensemble);
+            assert_eq!(table.complete_since, Some(Epoch(expected)), "{reports:?}");
+        }
+    }
+
+    #[test]
+    fn a_large_table_is_split_into_packets() {
+        let mut table = MoveTable::default();
+        for session in (0..).take(SESSIONS_PER_PACKET + 1) {
+            table.record(SessionId(session), id(1, 1));
+        }
+        let packets = table.packets();
+        let [
+            _,
+            SessionPacket::Moves(rest),
+            SessionPacket::MovesEnd { .. },
+        ] = &packets[..]
+        else {
+            panic!("{} packets", packets.len());
+        };
+        assert_eq!(rest.len(), 1);
+    }
+}

@@ -1,0 +1,111 @@
+//! The leader's side of session leases (`request/clients/lease.rs`) and of the move table (`session/moves.rs`).
+
+use zk_wire::quorum::{MoveId, Packet, SessionPacket, Transfer};
+use zk_wire::{Epoch, SessionId};
+
+use super::confirmation::Confirmed;
+use super::{Leading, Stage};
+use crate::io::{LinkId, Output, Outputs};
+use crate::local::Local;
+use crate::session::Owner;
+use crate::time::Now;
+use crate::zab::Renewer;
+use crate::zab::sessions::send_sessions;
+
+impl Leading {
+    /// Touches sessions, and completes their renewal when the leadership is confirmed.
+    pub(crate) fn renew(
+        &mut self,
+        renewer: Renewer,
+        touches: &[(SessionId, i32)],
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) {
+        if self.serves_nobody() {
+            return;
+        }
+        let mut all_alive = true;
+        for (session, timeout_ms) in touches {
+            all_alive &= self.touch_session(*session, *timeout_ms, now);
+        }
+        let from = match renewer {
+            Renewer::Local => None,
+            Renewer::Learner(link) => Some(link),
+        };
+        let renewal = Confirmed::Renewal { renewer, all_alive };
+        self.confirm(renewal, from, local, now, out);
+    }
+
+    /// Makes `owner` the owner of a session whose client has reconnected, and tells all learners of the move. False if
+    /// the session is gone or closing.
+    pub(super) fn move_session(
+        &mut self,
+        (session, timeout_ms): (SessionId, i32),
+        owner: Owner,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> bool {
+        let Stage::Broadcast(b) = &mut self.stage else {
+            return false;
+        };
+        if !b.sessions.reopen(session, timeout_ms, owner, now.mono) {
+            return false;
+        }
+        self.moves_counted += 1;
+        let id = MoveId {
+            epoch: b.epoch(),
+            counter: self.moves_counted,
+        };
+        local.record_move(session, id);
+        for (to, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
+            if link.has_extensions() {
+                send_sessions(*to, SessionPacket::Moves(vec![(session, id)]), out);
+            } else if link.supports_transfer && owner != Owner::Learner(*to) {
+                let packet = Packet::Transfer(Transfer::Moved(session));
+                out.push(Output::ToLink { link: *to, packet });
+            }
+        }
+        true
+    }
+
+    /// Merges a part of the move table that a learner reports before ACKEPOCH.
+    pub(super) fn merge_moves(
+        &mut self,
+        id: LinkId,
+        packet: SessionPacket,
+        local: &mut Local,
+    ) -> Result<(), String> {
+        match (packet, self.links.get_mut(&id)) {
+            // Late for the merge. An entry that only this leader has would mark connections that its learners keep.
+            (SessionPacket::Moves(_), _) if !matches!(self.stage, Stage::EpochAcks(_)) => {}
+            (SessionPacket::Moves(moves), _) => {
+                let in_tail = local.sessions_in_tail();
+                for (session, id) in moves {
+                    if local.db.session_timeout_ms(session).is_some() || in_tail.contains(&session)
+                    {
+                        local.record_move(session, id);
+                    }
+                }
+            }
+            (SessionPacket::MovesEnd { complete_since }, Some(link)) => {
+                link.moves_since = complete_since;
+            }
+            (packet, _) => return Err(format!("{packet:?} instead of ACKEPOCH")),
+        }
+        Ok(())
+    }
+
+    /// Concludes the merge with the tables of the learners that have acknowledged `epoch`. They acknowledge no move of an
+    /// earlier epoch any more.
+    pub(super) fn conclude_moves(&self, epoch: Epoch, local: &mut Local) {
+        let acked = self.links.values().filter(|link| link.has_acked_epoch());
+        let reports = acked
+            .map(|link| (link.sid, link.moves_since))
+            .chain([(Some(self.me), local.moves.complete_since)])
+            .filter_map(|(sid, since)| sid.zip(since))
+            .collect();
+        local.moves.merged(epoch, &reports, &local.ensemble);
+    }
+}

@@ -1,0 +1,210 @@
+//! Mistakes of operators, one after the other, among the other faults.
+//!
+//! - One member is restored from a backup. That is safe at any time, like the loss of its disk.
+//! - One member gets an old copy of its data directory back.
+//! - A follower's machine is cloned with its id.
+//!
+//! No server can tell an old copy or a clone from the real disk until it has met a leader. So these two happen while the
+//! ensemble is healthy, and the other faults pause until the server is in sync or shut out.
+
+use zk_core::Database;
+
+use crate::disk::Crash;
+use crate::fs::SimFs;
+use crate::invariants::{CheckResult, ensure};
+use crate::link_faults::LinkFaults;
+use crate::queue::Us;
+use crate::world::{Event, World};
+
+const POLL_US: Us = 20_000;
+
+/// Faults that were planned or have stalled a connection are over after this time.
+const SETTLE_US: Us = 2_100_000;
+
+/// How long a clone runs.
+const CLONE_US: Us = 1_000_000;
+
+/// Bound of waiting for a healthy ensemble.
+const HEALTHY_MAX_US: Us = 15_000_000;
+
+/// A machine that runs with the id of another.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cloned {
+    pub machine: u8,
+    pub id: u8,
+}
+
+/// The next step.
+#[derive(Debug, Clone)]
+pub(crate) enum Mistake {
+    /// Chooses the next mistake, and takes the backup or the copy for it.
+    Choose,
+    /// Restores this backup on one member.
+    RestoreOne(Box<Database>),
+    /// Stops the other faults, then continues with the inner step.
+    Quiet(Box<Mistake>),
+    /// Continues with the inner step as soon as all members serve, which must be before the given time.
+    WhenHealthy(Box<Mistake>, Us),
+    /// Puts this copy of its disk back on a member.
+    OldCopy(u8, SimFs),
+    /// Starts a clone of a follower.
+    StartClone,
+    /// Stops the clone, if there is one, and lets the other faults continue.
+    End,
+}
+
+impl World {
+    /// Plans the first mistake. The spare machine runs only as a clone.
+    pub(crate) fn plan_mistakes(&mut self, after_us: Us) {
+        self.set_spare_stopped(true);
+        self.plan(after_us, Mistake::Choose);
+    }
+
+    fn plan(&mut self, after_us: Us, step: Mistake) {
+        self.cx.q.after(after_us, Event::Mistake(step));
+    }
+
+    fn plan_when_healthy(&mut self, after_us: Us, step: Mistake) {
+        let until = self.cx.q.now() + HEALTHY_MAX_US;
+        self.plan(after_us, Mistake::WhenHealthy(Box::new(step), until));
+    }
+
+    fn spare(&self) -> u8 {
+        self.cx.params.all_servers()
+    }
+
+    fn set_spare_stopped(&mut self, is_stopped: bool) {
+        let spare = self.spare();
+        if let Some(server) = self.servers.get_mut(&spare) {
+            server.crash(&mut self.cx, Crash::Process);
+            server.is_stopped = is_stopped;
+        }
+    }
+
+    fn members(&self) -> Vec<u8> {
+        (1..=self.cx.params.servers).collect()
+    }
+
+    fn is_healthy(&self) -> bool {
+        let checks = &self.cx.checks;
+        let serves = |sid: &u8| {
+            checks.is_current(*sid) && self.servers.get(sid).is_some_and(|server| !server.paused)
+        };
+        self.partitions.is_empty()
+            && self.cx.slow_disks.is_empty()
+            && checks.replaced_disks.is_empty()
+            && self.members().iter().all(serves)
+    }
+
+    pub(crate) fn mistake(&mut self, step: Mistake) -> CheckResult {
+        if !self.cx.faults {
+            return Ok(());
+        }
+        let now = self.cx.q.now();
+        match step {
+            Mistake::Choose => self.choose_mistake(),
+            Mistake::RestoreOne(backup) => self.restore_one(&backup)?,
+            Mistake::Quiet(then) => {
+                (self.is_quiet, self.calm_until) = (true, Us::MAX);
+                self.cx.blackout_armed = false;
+                self.cx.net.faults = LinkFaults::default();
+                self.plan_when_healthy(SETTLE_US, *then);
+            }
+            Mistake::WhenHealthy(then, _) if self.is_healthy() => return self.mistake(*then),
+            Mistake::WhenHealthy(then, until) => {
+                ensure(now < until, "liveness", || {
+                    "without faults, not all members serve".into()
+                })?;
+                self.plan(POLL_US, Mistake::WhenHealthy(then, until));
+            }
+            Mistake::OldCopy(sid, copy) => {
+                self.replace_disk(sid, copy, "an old copy");
+                self.plan_when_healthy(POLL_US, Mistake::End);
+            }
+            Mistake::StartClone => self.start_clone(),
+            Mistake::End => {
+                self.set_spare_stopped(true);
+                self.cx.clone = None;
+                (self.is_quiet, self.calm_until) = (false, 0);
+                self.cx.net.faults = self.cx.params.link_faults;
+                self.plan(1_000_000, Mistake::Choose);
+            }
+        }
+        Ok(())
+    }
+
+    fn choose_mistake(&mut self) {
+        let members = self.members();
+        let sid = self.operation_dice.pick(&members).unwrap_or(1);
+        let quietly = |step| Mistake::Quiet(Box::new(step));
+        let step = match self.operation_dice.below(4) {
+            _ if !self.cx.checks.replaced_disks.is_empty() => None,
+            0 => Some(quietly(Mistake::StartClone)),
+            1 => self
+                .servers
+                .get(&sid)
+                .map(|server| quietly(Mistake::OldCopy(sid, server.fs.copy()))),
+            _ => self.take_backup().map(Box::new).map(Mistake::RestoreOne),
+        };
+        let after_us = self.operation_dice.between(POLL_US, 1_000_000);
+        self.plan(after_us, step.unwrap_or(Mistake::Choose));
+    }
+
+    fn restore_one(&mut self, backup: &Database) -> CheckResult {
+        let members = self.members();
+        let durability = &self.cx.checks.durability;
+        // A restored server and an empty one would be a majority that starts with the backup.
+        let all_have_data = members
+            .iter()
+            .all(|sid| durability.end(*sid).counter() != 0);
+        if let Some(sid) = self.operation_dice.pick(&members).filter(|_| all_have_data) {
+            let (disk, _) = self.restored_disk(backup)?;
+            self.replace_disk(sid, disk, "a restored backup");
+        }
+        self.plan(1_000_000, Mistake::Choose);
+        Ok(())
+    }
+
+    fn replace_disk(&mut self, sid: u8, disk: SimFs, what: &'static str) {
+        let away_us = self.operation_dice.between(10_000, 500_000);
+        self.crash(sid, Crash::Process, Some(away_us));
+        if let Some(server) = self.servers.get_mut(&sid) {
+            server.fs = disk;
+        }
+        self.note_mistake(sid, what);
+        let checks = &mut self.cx.checks;
+        checks.durability.disk_lost(sid);
+        checks.replaced_disks.insert(sid);
+    }
+
+    fn start_clone(&mut self) {
+        let (machine, leader) = (self.spare(), self.leader());
+        let followers: Vec<u8> = self
+            .members()
+            .into_iter()
+            .filter(|sid| Some(*sid) != leader)
+            .collect();
+        let id = self.operation_dice.pick(&followers).unwrap_or(1);
+        let disk = self.servers.get(&id).map(|server| server.fs.copy());
+        self.set_spare_stopped(false);
+        if let (Some(server), Some(disk)) = (self.servers.get_mut(&machine), disk) {
+            server.fs = disk;
+        }
+        self.note_mistake(machine, "a clone");
+        self.cx.clone = Some(Cloned { machine, id });
+        self.cx.q.after(0, Event::Start { sid: machine });
+        self.plan(CLONE_US, Mistake::End);
+    }
+
+    /// Tells the trace and the invariants that a machine has another disk.
+    fn note_mistake(&mut self, sid: u8, what: &'static str) {
+        let checks = &mut self.cx.checks;
+        checks.counts.mistakes += 1;
+        checks.durability.forget(sid);
+        checks.epochs.forget(sid);
+        let now = self.cx.q.now();
+        self.cx
+            .trace
+            .note(now, "mistake", u64::from(sid), &[], || what.to_owned());
+    }
+}

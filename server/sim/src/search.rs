@@ -1,0 +1,305 @@
+//! A coverage-guided search over the simulator's choices.
+//!
+//! A random seed rarely passes through several unlikely situations in a row. The search remembers where a run first
+//! reached each situation, replays the run to just before that point, and continues from there with other random choices.
+//! Situations that few runs reach are continued most often, so it climbs from one rare situation to the next.
+//!
+//! A situation is an arrival, the arrival before it, the state of the receiver, and whether the sender has abandoned the
+//! connection. It names no particular bug.
+//!
+//! Exhaustive exploration would need a model without time and storage, and could reach only a few resets and delays.
+//! This search runs the whole simulator with all invariants, and many bugs need both a clock and four or more faults.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::{Discriminant, discriminant};
+use std::str::FromStr;
+use std::thread;
+
+use zk_core::ClientFrame;
+use zk_wire::quorum::Packet;
+
+use crate::context::Context;
+use crate::link_faults::LinkFaults;
+use crate::net::StreamId;
+use crate::run::{Report, run_world};
+use crate::seed::{Dice, RunConfig};
+use crate::server::Server;
+use crate::world::World;
+
+/// Runs whose results are merged together. It is fixed, so that the search does not depend on the number of threads.
+const GENERATION: u64 = 16;
+
+/// One run in so many starts from a new seed.
+const FRESH_ONE_IN: u64 = 4;
+
+/// Events with faults after a branch.
+const BRANCH_STEPS: u64 = 2_500;
+
+/// A branch begins at most this many events before its situation.
+const REWIND_MAX: u64 = 60;
+
+/// Situations that are drawn to choose the rarest of them.
+const TOURNAMENT: usize = 24;
+
+/// The point from which a run continues with other random choices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Branch {
+    /// The number of events before it.
+    pub step: u64,
+    /// Seeds the choices after it.
+    pub seed: u64,
+}
+
+impl fmt::Display for Branch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.step, self.seed)
+    }
+}
+
+impl FromStr for Branch {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.split_once(':');
+        let numbers = parts.and_then(|(step, seed)| step.parse().ok().zip(seed.parse().ok()));
+        let (step, seed) = numbers.ok_or("write it as STEP:SEED, such as 1200:7")?;
+        Ok(Self { step, seed })
+    }
+}
+
+/// What has arrived at a server.
+#[derive(Debug, Clone, Copy, Hash)]
+pub(crate) enum Arrival {
+    FromClient { is_write: bool },
+    FromLeader(Discriminant<Packet>),
+    FromLearner(Discriminant<Packet>),
+}
+
+impl Arrival {
+    pub(crate) fn from_client(frame: &ClientFrame) -> Self {
+        let is_write =
+            matches!(frame, ClientFrame::Request { request, .. } if request.op().is_write());
+        Self::FromClient { is_write }
+    }
+}
+
+/// The situations that one run has reached.
+#[derive(Debug, Default)]
+pub(crate) struct Coverage {
+    /// For each, by its hash: the number of events before it was first reached.
+    reached: BTreeMap<u64, u64>,
+    /// The last arrival at each server.
+    last: BTreeMap<u8, Arrival>,
+}
+
+impl Server {
+    /// Records the situation in which something arrives on `stream`, if this run is part of a search.
+    pub(crate) fn cover(&self, cx: &mut Context, stream: StreamId, arrival: Arrival) {
+        let (Some(coverage), Some(process), true) = (&mut cx.coverage, &self.process, cx.faults)
+        else {
+            return;
+        };
+        let status = process.peer.status();
+        let syncing = status.learners.iter().filter(|l| !l.synced).count();
+        let situation = (
+            (arrival, coverage.last.insert(self.sid, arrival)),
+            (discriminant(&status.state), discriminant(&status.phase)),
+            (status.proposals_outstanding > 0, syncing.min(2)),
+            (cx.net.is_abandoned(stream), cx.checks.is_current(self.sid)),
+        );
+        let mut hasher = DefaultHasher::new();
+        situation.hash(&mut hasher);
+        let step = cx.checks.counts.steps;
+        coverage.reached.entry(hasher.finish()).or_insert(step);
+    }
+}
+
+impl World {
+    /// Leaves the course of the seed if a branch is due: with new random choices, new faults of connections, and perhaps
+    /// a fault at once.
+    pub(crate) fn take_branch(&mut self) {
+        let step = self.cx.checks.counts.steps;
+        let Some(branch) = self.branches.pop_if(|branch| branch.step <= step) else {
+            return;
+        };
+        self.cx.dice = Dice::new(branch.seed);
+        if self.is_quiet {
+            return;
+        }
+        if self.cx.dice.percent(50) {
+            self.cx.net.faults = LinkFaults::draw(&mut self.cx.dice);
+        }
+        if self.cx.dice.percent(50) {
+            self.random_fault();
+        }
+    }
+}
+
+/// A run: a seed, and the branches that it takes.
+#[derive(Debug, Clone)]
+pub struct Path {
+    /// The seed, and the number of events with faults.
+    pub config: RunConfig,
+    /// In the order of their steps.
+    pub branches: Vec<Branch>,
+}
+
+impl Path {
+    /// Runs it.
+    #[must_use]
+    pub fn run(&self) -> Report {
+        run_world(&mut self.world(), self.config.seed)
+    }
+
+    fn world(&self) -> World {
+        let mut world = World::new(&self.config);
+        world.branches = self.branches.iter().rev().copied().collect();
+        world
+    }
+
+    fn run_with_coverage(&self) -> (Report, Coverage) {
+        let mut world = self.world();
+        world.cx.coverage = Some(Coverage::default());
+        let report = run_world(&mut world, self.config.seed);
+        (report, world.cx.coverage.unwrap_or_default())
+    }
+
+    /// The same up to `step`, with other choices from there on.
+    fn branch_off(&self, step: u64, seed: u64) -> Self {
+        let earlier = self.branches.iter().filter(|branch| branch.step < step);
+        Self {
+            config: RunConfig {
+                steps: step + BRANCH_STEPS,
+                ..self.config
+            },
+            branches: earlier.copied().chain([Branch { step, seed }]).collect(),
+        }
+    }
+}
+
+/// A situation, and the shortest known way to it.
+#[derive(Debug)]
+struct Situation {
+    path: Path,
+    step: u64,
+    /// Runs that reached it, and branches that were taken from it.
+    visits: u64,
+}
+
+/// How a search ended.
+#[derive(Debug)]
+pub struct Searched {
+    /// Runs until the end, or until the violation.
+    pub runs: u64,
+    /// Different situations that they reached.
+    pub situations: usize,
+    /// The first run with a violation.
+    pub found: Option<(Path, Report)>,
+}
+
+#[derive(Debug)]
+struct Search {
+    config: RunConfig,
+    dice: Dice,
+    situations: Vec<Situation>,
+    by_hash: BTreeMap<u64, usize>,
+}
+
+impl Search {
+    fn next_path(&mut self, run: u64) -> Path {
+        let len = self.situations.len();
+        let drawn: Vec<usize> = (0..TOURNAMENT).map(|_| self.dice.below(len)).collect();
+        let visits = |at: &usize| self.situations.get(*at).map(|s| s.visits);
+        let rarest = drawn.into_iter().min_by_key(visits);
+        let rarest = rarest.filter(|_| !run.is_multiple_of(FRESH_ONE_IN));
+        let Some(situation) = rarest.and_then(|at| self.situations.get_mut(at)) else {
+            let seed = self.config.seed + run;
+            return Path {
+                config: RunConfig {
+                    seed,
+                    ..self.config
+                },
+                branches: Vec::new(),
+            };
+        };
+        situation.visits += 1;
+        let step = situation
+            .step
+            .saturating_sub(self.dice.between(0, REWIND_MAX));
+        let seed = self.dice.between(0, u64::from(u32::MAX));
+        situation.path.branch_off(step, seed)
+    }
+
+    fn merge(&mut self, path: &Path, coverage: Coverage) {
+        // The part before the last branch is a replay.
+        let new_from = path.branches.last().map_or(0, |branch| branch.step);
+        for (hash, step) in coverage
+            .reached
+            .into_iter()
+            .filter(|(_, step)| *step >= new_from)
+        {
+            let at = *self.by_hash.entry(hash).or_insert(self.situations.len());
+            let path = path.clone();
+            match self.situations.get_mut(at) {
+                Some(known) if step < known.step => {
+                    let visits = known.visits + 1;
+                    *known = Situation { path, step, visits };
+                }
+                Some(known) => known.visits += 1,
+                None => self.situations.push(Situation {
+                    path,
+                    step,
+                    visits: 1,
+                }),
+            }
+        }
+    }
+}
+
+/// Runs `paths` on `threads` threads, and returns the results in their order.
+fn run_all(paths: &[Path], threads: usize) -> Vec<(Report, Coverage)> {
+    thread::scope(|scope| {
+        let run = |part: &[Path]| part.iter().map(Path::run_with_coverage).collect::<Vec<_>>();
+        let parts = paths.chunks(paths.len().div_ceil(threads));
+        let workers: Vec<_> = parts.map(|part| scope.spawn(move || run(part))).collect();
+        let results = workers.into_iter().map(thread::ScopedJoinHandle::join);
+        results
+            .flat_map(|part| part.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
+}
+
+/// Searches with at most `runs` runs, from the seed of `config` on. The result depends on nothing else.
+#[must_use]
+pub fn search(config: &RunConfig, runs: u64, threads: usize) -> Searched {
+    let mut search = Search {
+        // Drills promise that nothing else happens.
+        config: RunConfig {
+            drills: Some(false),
+            ..*config
+        },
+        dice: Dice::new(config.seed),
+        situations: Vec::new(),
+        by_hash: BTreeMap::new(),
+    };
+    let (mut done, mut found) = (0, None);
+    while done < runs && found.is_none() {
+        let generation = done..runs.min(done + GENERATION);
+        let paths: Vec<Path> = generation.map(|run| search.next_path(run)).collect();
+        for (path, (report, coverage)) in paths.iter().zip(run_all(&paths, threads)) {
+            done += 1;
+            if report.violation.is_some() {
+                found = Some((path.clone(), report));
+                break;
+            }
+            search.merge(path, coverage);
+        }
+    }
+    Searched {
+        runs: done,
+        situations: search.situations.len(),
+        found,
+    }
+}
