@@ -278,7 +278,11 @@ impl Peer {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         if let Role::Learner(learner) = &mut self.role {
-            learner.truncated(recovery, &mut self.local, now, out)?;
+            if let Err(over) = learner.truncated(recovery, &mut self.local, now, out) {
+                // The next election waits for this operation.
+                self.local.disk.done(seq, self.local.role_no);
+                return Err(over);
+            }
         } else {
             // The role ended meanwhile; the log is cut all the same.
             self.local.reload(recovery, now, out);

@@ -412,7 +412,11 @@ impl Client {
             }
             // The closeSession that was without an answer is asked again.
             session.closing = false;
-            self.workload.looks = cx.params.looks_after_reconnect;
+            self.workload.looks = if cx.faults {
+                cx.params.looks_after_reconnect
+            } else {
+                0
+            };
             return Ok(());
         }
         cx.checks.counts.sessions += 1;

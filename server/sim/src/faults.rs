@@ -50,7 +50,7 @@ pub(crate) enum Fault {
     BrokenTransfer,
     /// The links of one server go down and up several times, at any period.
     Flap,
-    /// A client only pings for a while.
+    /// A client only pings, or only syncs and reads, for a while.
     IdleClient,
 }
 

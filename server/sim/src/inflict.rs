@@ -238,7 +238,7 @@ impl World {
             return;
         }
         for (from, to) in ways.iter().filter(|_| resets) {
-            self.cx.net.reset_between(&mut self.cx.q, *from, *to);
+            self.cx.net.reset_between(&mut self.cx.q, *from, *to, 0);
         }
         // After the resets have arrived.
         self.cx.q.after(1, Event::Partition { ways, us });
@@ -249,7 +249,10 @@ impl World {
         let ids: Vec<u8> = free.map(|client| client.id).collect();
         let client = self.cx.dice.pick(&ids);
         if let Some(client) = client.and_then(|id| self.clients.get_mut(&id)) {
-            client.workload.set_mode(Mode::Idle);
+            let reads = self.cx.dice.percent(50);
+            client
+                .workload
+                .set_mode(if reads { Mode::Look } else { Mode::Idle });
             let us = partition_us(&mut self.cx.dice);
             self.cx.q.after(us, Event::LookedEnough);
         }
@@ -309,6 +312,13 @@ impl World {
             | Fault::IdleClient
             | Fault::LagThenBlackout => between(&[sid], others),
         };
+        // A firewall that rejects packets on one side: that side sees resets at once, and the other only silence.
+        if let Some((deaf, _)) = ways.first().filter(|_| self.cx.dice.percent(30)) {
+            for (from, to) in ways.iter().filter(|(_, to)| to == deaf) {
+                self.cx.net.reset_between(&mut self.cx.q, *from, *to, us);
+            }
+            return self.cx.q.after(1, Event::Partition { ways, us });
+        }
         self.partition(ways, us);
     }
 

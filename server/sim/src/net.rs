@@ -231,11 +231,17 @@ impl Net {
         }
     }
 
-    /// Resets all streams from one machine to another, at both ends at once.
-    pub(crate) fn reset_between(&mut self, q: &mut Queue<Event>, from: Host, to: Host) {
+    /// Resets all streams from one machine to another. `to` notices `late_us` later.
+    pub(crate) fn reset_between(
+        &mut self,
+        q: &mut Queue<Event>,
+        from: Host,
+        to: Host,
+        late_us: Us,
+    ) {
         for (id, end) in self.ends_of(from) {
             if self.host(id, end.other()) == Some(to) {
-                self.reset(q, id, end, (0, 0));
+                self.reset(q, id, end, (0, late_us));
             }
         }
     }

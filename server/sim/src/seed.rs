@@ -141,6 +141,8 @@ pub(crate) struct Parameters {
     pub link_faults: LinkFaults,
     /// Requests after a reconnect with which a client only checks what became of its writes.
     pub looks_after_reconnect: u32,
+    /// The share of requests that only sync or read, beyond those of the usual mix, percent.
+    pub look_percent: u64,
     /// Whether the members change.
     pub reconfigs: bool,
     /// Servers that are no members at first.
@@ -356,6 +358,7 @@ impl Parameters {
                 .collect(),
             link_faults: LinkFaults::draw(&mut links),
             looks_after_reconnect: links.pick(&[0, 0, 10, 40]).unwrap_or(0),
+            look_percent: links.pick(&[0, 0, 0, 0, 0, 90, 97]).unwrap_or(0),
             local_sessions,
             numbers_anew: Dice::new(config.seed ^ NUMBERS).percent(25),
             read_only,

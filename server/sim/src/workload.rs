@@ -46,6 +46,8 @@ pub(crate) struct Workload {
     wide: bool,
     /// The next requests that only sync and read.
     pub looks: u32,
+    /// The share of the other requests that do, percent.
+    pub look_percent: u64,
 }
 
 impl Workload {
@@ -53,6 +55,7 @@ impl Workload {
         Self {
             wide,
             looks: 0,
+            look_percent: 0,
             mode: Mode::Random,
             script: VecDeque::new(),
             roots: ["/w", "/w/q", "/w/m0", "/w/m1"]
@@ -80,6 +83,7 @@ impl Workload {
             reconfigs: None,
             wide: false,
             looks: 0,
+            look_percent: 0,
         }
     }
 
@@ -120,6 +124,7 @@ impl Workload {
                 self.looks -= 1;
                 Some(look(dice))
             }
+            Mode::Random if self.is_free() && dice.percent(self.look_percent) => Some(look(dice)),
             Mode::Look => Some(look(dice)),
             Mode::Script => self.script.pop_front(),
             Mode::Random if self.reconfigs.is_some() => {

@@ -202,7 +202,9 @@ impl World {
                 // The shortest timeout that servers grant is two ticks.
                 let shortest = if id == 2 { 2 * cx.params.tick_ms } else { 400 };
                 let timeout = i32::try_from(cx.dice.any_scale(shortest, 1_600)).unwrap_or(400);
-                (id, Client::new(id, timeout, Workload::random(wide), None))
+                let mut workload = Workload::random(wide);
+                workload.look_percent = cx.params.look_percent;
+                (id, Client::new(id, timeout, workload, None))
             })
             .collect();
         if cx.params.reconfigs {
@@ -314,6 +316,9 @@ impl World {
         self.cx.faults = false;
         self.cx.checks.failover.expect(Expected::Anything);
         self.cx.blackout_armed = false;
+        for client in self.clients.values_mut() {
+            (client.workload.looks, client.workload.look_percent) = (0, 0);
+        }
         self.cx.slow_disks.clear();
         self.cx.net.faults = LinkFaults::default();
         for ways in std::mem::take(&mut self.partitions) {

@@ -50,8 +50,8 @@ fn joining_may_lead(round: Round) -> bool {
 }
 
 /// The vote of this server for itself in a round.
-fn own_in(round: Round, own: Vote, me: Sid, ensemble: &Ensemble) -> Vote {
-    if ensemble.votes_now(me) || joining_may_lead(round) {
+fn own_in(round: Round, own: Vote, votes_now: bool) -> Vote {
+    if votes_now || joining_may_lead(round) {
         own
     } else {
         Vote::NOBODY
@@ -93,6 +93,8 @@ pub(crate) struct Looking {
     /// The epoch of this server's restored backup. It has forgotten its acknowledgements, so it adopts only votes for a
     /// restored history.
     pub(crate) restored: Option<Epoch>,
+    /// True if only this server's own file gives it a vote, and the other voters know it from a proposed config at most.
+    pub(crate) is_joining: bool,
     /// The leader whose connection just ended: no vote of it is waited for.
     lost: Option<Sid>,
     /// What the others said last.
@@ -118,7 +120,7 @@ impl Looking {
         let mut looking = Self {
             me,
             own,
-            proposal: own_in(round, own, me, ensemble),
+            proposal: own_in(round, own, ensemble.votes_now(me)),
             round,
             this_round: Tally::default(),
             settled: Tally::default(),
@@ -131,6 +133,7 @@ impl Looking {
             ignore_zxid,
             votes: true,
             restored: None,
+            is_joining: false,
             lost: None,
             said: BTreeMap::new(),
             report_at: now.plus(REPORT_MIN_MS),
@@ -210,7 +213,11 @@ impl Looking {
     }
 
     fn own_in(&self, round: Round, ensemble: &Ensemble) -> Vote {
-        own_in(round, self.own, self.me, ensemble)
+        own_in(
+            round,
+            self.own,
+            ensemble.votes_now(self.me) && !self.is_joining,
+        )
     }
 
     fn cast(&self, vote: Vote) -> Cast {

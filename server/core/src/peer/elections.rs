@@ -222,12 +222,16 @@ impl Peer {
     /// A looking server takes over a newer config that is in force elsewhere. True when it changes
     /// who is asked: the election begins anew, without this message.
     fn adopt(&mut self, n: &Notification, now: Now, out: &mut Outputs) -> bool {
-        let Role::Looking(_) = &self.role else {
+        let Role::Looking(looking) = &mut self.role else {
             return false;
         };
         let config = n.config.as_deref().and_then(|c| Membership::parse(c).ok());
         let Some(config) = config else { return false };
         let before = self.local.ensemble.committed().clone();
+        let me = self.local.cfg.sid;
+        looking.is_joining |= self.local.ensemble.proposed().is_some()
+            && config.version == before.version
+            && config.voters().all(|sid| sid != me);
         self.local.activate_config(config, None, now, out);
         if before.same_members(self.local.ensemble.committed()) {
             return false;

@@ -281,7 +281,7 @@ impl Clients {
     }
 
     /// Closes a connection after what was sent before. Withheld frames are dropped.
-    fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
+    pub(crate) fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
         out.push(Output::CloseClient { conn, why });
         self.drop_conn(conn, out);
     }

@@ -461,9 +461,9 @@ impl Leading {
         self.stage.broadcast().map_or(0, Broadcast::proposals_len)
     }
 
-    /// Syncs of this leader's and its learners' clients that wait for a commit.
+    /// Syncs of this leader's and its learners' clients that wait for a confirmation or a commit.
     pub(crate) fn pending_syncs(&self) -> u64 {
-        self.stage.broadcast().map_or(0, Broadcast::syncs_len)
+        self.confirmations.syncs_len() + self.stage.broadcast().map_or(0, Broadcast::syncs_len)
     }
 
     fn behind(&self, link: &Link, local: &Local) -> Behind {

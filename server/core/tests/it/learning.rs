@@ -159,6 +159,16 @@ fn a_server_that_cannot_cut_its_log_asks_for_a_snapshot() {
 }
 
 #[test]
+fn a_bad_packet_that_waited_for_a_truncation_leads_to_an_election() {
+    let (mut s, link) = cuts();
+    says(&mut s, link, [Packet::Commit(z(9, 9)), Packet::UpToDate]);
+    s.votes.clear();
+    let recovery = Box::new(zk_core::RecoveryBuilder::new().finish(Epoch(2), Epoch(1)));
+    s.disk_answers(|seq| Input::Truncated { seq, recovery });
+    assert!(s.has_closed(link) && !s.votes.is_empty());
+}
+
+#[test]
 fn a_cut_that_fails_for_a_leader_that_is_gone_does_not_cost_the_next_one() {
     let (mut s, link) = cuts();
     s.give(Input::LinkClosed { link });

@@ -3,7 +3,7 @@
 use zk_core::{ConnId, PeerEvent};
 use zk_wire::client::Request;
 
-use crate::asks::{THREE, create, exists};
+use crate::asks::{THREE, create, exists, three};
 use crate::cluster::{Cluster, Got};
 
 const STEP_MS: u64 = 50;
@@ -121,4 +121,30 @@ fn a_leader_without_a_quorum_stops_answering_pings_before_it_notices() {
     assert_eq!((c.leader(), c.headers(conn)), (Some(3), vec![]));
     c.resume(1, |_| {});
     assert_eq!(c.headers(conn), [(-2, 0)]);
+}
+
+#[test]
+fn a_notification_postpones_the_expiry_of_a_dead_lock_holder_only_briefly() {
+    let (mut c, conn) = lock_holder((1, false, &[]), 20_000);
+    c.send(1, conn, 2, exists("/a", true));
+    c.run(7900);
+    let (writer, _) = c.connect(3, None);
+    c.send(3, writer, 1, create("/a", 0));
+    assert_eq!(c.headers(conn), [(2, -101), (-1, 0)]);
+    // The session lives until the client's read timeout, and expires at the first tick after 5/4 of its timeout.
+    c.run(13_400);
+    assert!(!has_expired(&c));
+    c.run(4700);
+    assert!(has_expired(&c));
+}
+
+#[test]
+fn a_reconnect_does_not_lengthen_the_session_timeout() {
+    let mut c = three();
+    let (_, session) = c.connect(1, None);
+    c.session_timeout_ms = 20_000;
+    assert_eq!(
+        c.connect(2, Some(&session)).1.timeout_ms,
+        session.timeout_ms
+    );
 }

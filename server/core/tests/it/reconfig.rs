@@ -385,6 +385,23 @@ fn a_proposed_config_is_found_in_the_log_when_no_file_has_it() {
     assert!(format!("{client:?}").contains("2182"), "{client:?}");
 }
 
+/// Server 4 would elect itself in every round, and server 1, whose vote it needs, has never heard of it.
+#[test]
+fn a_joining_server_whose_file_gives_it_a_vote_supports_an_old_voter() {
+    let mut c = three();
+    let (admin, _) = c.connect(3, None);
+    c.join(4, &lines(&[1, 2, 3, 4]));
+    c.run(5000);
+    c.pause(1);
+    c.send(3, admin, 1, replace(&lines(&[1, 4])));
+    c.power_fails(&[2, 3, 4]);
+    c.resume(1, VecDeque::clear);
+    c.kill(1);
+    (1..=4).for_each(|sid| c.boot(sid));
+    c.run_slowly(30_000);
+    assert!(c.leader().is_some(), "{}", c.trace.join("\n"));
+}
+
 #[test]
 fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
     let mut c = three();

@@ -63,6 +63,12 @@ pub(super) struct Confirmations {
 }
 
 impl Confirmations {
+    /// The number of syncs among the waiters.
+    pub(super) fn syncs_len(&self) -> u64 {
+        let is_sync = |waiter: &&Waiter| matches!(waiter.action, Confirmed::Sync(_));
+        self.waiters.iter().filter(is_sync).count() as u64
+    }
+
     /// Takes the oldest waiter if it arrived before `zxid` was proposed, which a quorum has now acknowledged.
     pub(super) fn confirmed_by(&mut self, zxid: Zxid) -> Option<Waiter> {
         self.waiters.pop_front_if(|waiter| waiter.after < zxid)
@@ -95,7 +101,7 @@ impl Leading {
         let is_skipped = local.cfg.like_apache && from.is_some()
             || local.cfg.bugs.sync_without_round_trip()
                 && matches!(action, Confirmed::Sync(_))
-                && self.confirmations.waiters.is_empty()
+                && self.confirmations.syncs_len() == 0
                 && self.has_quorum(local, |_, link| {
                     now.mono < link.heard_at.plus(local.ticks(3))
                 });

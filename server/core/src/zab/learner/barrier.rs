@@ -14,7 +14,6 @@ use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::time::Now;
 use crate::zab::Renewer;
-use crate::zab::leader::RoleOver;
 use crate::zab::sessions::{send_moves, send_sessions};
 
 /// A request that this server makes by itself.
@@ -68,17 +67,21 @@ impl Learner {
     }
 
     /// The leader has answered the oldest sync.
-    pub(super) fn sync_answered(
-        &mut self,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        if !self.sync_is_proof(local) {
-            return Err(RoleOver("the members changed during a sync".into()));
+    pub(super) fn sync_answered(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
+        if self.sync_is_proof(local) {
+            return self.complete_sync(local, now, out);
         }
-        self.complete_sync(local, now, out);
-        Ok(())
+        // A reconfiguration was proposed meanwhile. A barrier would be overtaken by the later writes of a client.
+        let why = "the members changed during a sync";
+        match self.syncs.pop_front() {
+            Some(Syncing::Client(conn)) => local.clients.close(conn, why, out),
+            Some(Syncing::ObserverLink(link)) => self.close_observer(link, why, out),
+            Some(who @ (Syncing::Renewal(_) | Syncing::Return(_))) => {
+                let request = own_sync(self.barrier_session(local));
+                self.sync(who, request, local, out);
+            }
+            None => {}
+        }
     }
 
     /// Completes the oldest sync: its SYNC has arrived, or its barrier is applied.

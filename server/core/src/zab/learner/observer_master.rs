@@ -200,6 +200,12 @@ impl Learner {
         }
     }
 
+    pub(super) fn close_observer(&mut self, link: LinkId, why: &str, out: &mut Outputs) {
+        if let Some(observer_master) = &mut self.observer_master {
+            drop_observer(observer_master, link, why.to_owned(), out);
+        }
+    }
+
     /// Something came from an observer, whatever it is.
     pub(super) fn hears_observer(&mut self, link: LinkId, local: &Local, now: Now) {
         let observers = self

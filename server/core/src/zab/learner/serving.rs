@@ -81,7 +81,10 @@ impl Learner {
                 self.beat(local, out);
                 Ok(())
             }
-            Packet::Sync => self.sync_answered(local, now, out),
+            Packet::Sync => {
+                self.sync_answered(local, now, out);
+                Ok(())
+            }
             Packet::Sessions(packet) => {
                 self.session_packet(packet, local, out);
                 Ok(())

@@ -83,6 +83,7 @@ pub(super) const OWN: &[Own] = &[
     own(Counter, "zk_holds_ended_bytes_total", &[], "", "Suspended connections closed because of too many bytes of requests"),
     own(Counter, "zk_holds_ended_unknowable_total", &[], "", "Suspended connections closed because it is unknown whether a request was carried out"),
     own(Counter, "zk_holds_ended_session_gone_total", &[], "", "Suspended connections closed because the next leader does not know the session"),
+    own(Counter, "zk_holds_ended_moved_total", &[], "", "Suspended connections closed because their session may have moved to another server"),
     own(Histogram, "zk_fsync_duration_seconds", &[], "seconds", "Time to flush the transaction log to disk"),
     own(Counter, "zk_fsync_threshold_exceeded_total", &[], "", "Flushes that took longer than fsync.warningthresholdms"),
     own(Histogram, "zk_commit_duration_seconds", &[], "seconds", "Leader: from the proposal of a transaction to its commit"),

@@ -89,12 +89,13 @@ fn by_kind<'a, K: Kind>(name: &'static str, kinds: &'a ByKind<K>) -> Sample<'a> 
 }
 
 /// Names of the counters of held connections, in the order of their kinds.
-const HOLDS_ENDED: [&str; 5] = [
+const HOLDS_ENDED: [&str; zk_core::HoldEnd::ALL.len()] = [
     "zk_holds_ended_time_total",
     "zk_holds_ended_requests_total",
     "zk_holds_ended_bytes_total",
     "zk_holds_ended_unknowable_total",
     "zk_holds_ended_session_gone_total",
+    "zk_holds_ended_moved_total",
 ];
 
 fn of_stages(m: &Stages) -> Vec<Sample<'_>> {
