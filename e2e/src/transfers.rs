@@ -258,6 +258,11 @@ fn stop_one(
     changes: &mut Vec<Change>,
     away: &mut Away,
 ) -> Result<()> {
+    // Apache's servers neither seal an epoch nor report which sessions moved, so the others must close their connections.
+    let has = |kind| lab.ensemble.servers.iter().any(|s| s.kind == kind);
+    let is_mixed = has(Kind::Apache) && has(Kind::Quorate);
+    let is_unsealed = what == What::Kill || lab.server(id)?.kind == Kind::Apache;
+    let closes_all = is_mixed && is_unsealed && lab.ensemble.leader()? == id;
     changes.push(Change {
         what,
         at: Instant::now(),
@@ -269,6 +274,9 @@ fn stop_one(
         What::Transfer | What::Restart => lab.terminate(id)?,
     }
     lab.ensemble.leader()?;
+    for server in lab.ensemble.servers.iter().filter(|_| closes_all) {
+        away.until_now(server.id, from_ms);
+    }
     thread::sleep(CALM);
     lab.start_servers()?;
     away.until_now(id, from_ms);

@@ -13,18 +13,16 @@ use crate::shared;
 /// Voters; the rest of the servers observe.
 const VOTERS: u8 = 3;
 
-/// Waits until the leader has `followers` and no observer: those are somebody else's.
-fn wait_unburdened(ensemble: &mut Ensemble, followers: u32) -> Result<u8> {
+/// Waits until the leader has `followers`, and one of the given numbers of observers. The others follow a master.
+fn wait_learners(ensemble: &mut Ensemble, followers: u32, observers: &[u32]) -> Result<u8> {
     let leader = ensemble.leader()?;
     let address = ensemble.server(leader)?.client_address();
-    let wanted = [
-        format!("zk_synced_followers\t{followers}"),
-        "zk_synced_observers\t0".to_owned(),
-    ];
-    wait_for("followers only at the leader", START_LIMIT, || {
+    wait_for("the learners of the leader", START_LIMIT, || {
         let mntr = four_letter::ask(address, "mntr").unwrap_or_default();
-        let has = |line: &String| mntr.lines().any(|l| l.trim() == line);
-        wanted.iter().all(has).then_some(()).ok_or(mntr)
+        let has = |name: &str, n: u32| mntr.lines().any(|l| l.trim() == format!("{name}\t{n}"));
+        let is_ready = has("zk_synced_followers", followers)
+            && observers.iter().any(|n| has("zk_synced_observers", *n));
+        is_ready.then_some(()).ok_or(mntr)
     })?;
     Ok(leader)
 }
@@ -58,7 +56,9 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
     ensemble.leader()?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
-    let leader = wait_unburdened(&mut ensemble, 2)?;
+    // Apache's masters cannot confirm a session lease, so our observer leaves them for the leader.
+    let at_leader = u32::from(leads == Kind::Quorate);
+    let leader = wait_learners(&mut ensemble, 2, &[at_leader])?;
     let kind = ensemble.server(leader)?.kind;
     ensure!(kind == leads, "{} leads", kind.name());
     for (n, address) in ensemble.addresses().into_iter().enumerate() {
@@ -77,13 +77,14 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
         ensemble.server(master)?.start()?;
         ensemble.wait_serving()?;
         ensure!(
-            wait_unburdened(&mut ensemble, 2)? == leader,
+            wait_learners(&mut ensemble, 2, &[at_leader])? == leader,
             "another leads"
         );
     }
     // And so does the leader, with which every master loses its role.
     ensemble.server(leader)?.kill()?;
-    let next = wait_unburdened(&mut ensemble, 1)?;
+    // Our observer goes to the leader if the only master does not serve yet, or is Apache's.
+    let next = wait_learners(&mut ensemble, 1, &[0, 1])?;
     let server = ensemble.servers.last().context("no server")?;
     write_again(server.client_address(), "/last")?;
     ensemble.start_all()?;
