@@ -18,37 +18,40 @@ use crate::request::read::{Asker, read};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
 
+/// The kind of frame that answers the head of a queue; `None` while it waits for the leader.
+fn ready_frame(head: &Waiting) -> Option<FrameKind> {
+    match head {
+        Waiting::Read { xid: PING_XID, .. } => Some(FrameKind::PingReply),
+        Waiting::Read { .. }
+        | Waiting::Error { .. }
+        | Waiting::MultiReadError { .. }
+        | Waiting::CloseLocal { .. }
+        | Waiting::Known(_)
+        | Waiting::Last { .. }
+        | Waiting::Sync { done: true, .. } => Some(FrameKind::Reply),
+        Waiting::Connect
+        | Waiting::Write { .. }
+        | Waiting::Close { .. }
+        | Waiting::Sync { done: false, .. } => None,
+    }
+}
+
 impl Clients {
     /// Answers whatever at the front of the queue waits for nothing more.
     pub(super) fn drain(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         let zxid = db.last_applied().to_wire();
         while let Some(conn) = self.conns.get(&id) {
-            let kind = match conn.queue.front() {
-                Some(Waiting::Read { xid: PING_XID, .. }) => FrameKind::PingReply,
-                // The close would drop a withheld frame.
-                Some(Waiting::Last { frame: Some(_), .. }) => {
-                    if !self.may_send(db, id, FrameKind::Reply) {
-                        return;
-                    }
-                    FrameKind::Reply
-                }
-                Some(
-                    Waiting::Read { .. }
-                    | Waiting::Error { .. }
-                    | Waiting::MultiReadError { .. }
-                    | Waiting::CloseLocal { .. }
-                    | Waiting::Known(_)
-                    | Waiting::Last { .. }
-                    | Waiting::Sync { done: true, .. },
-                ) => FrameKind::Reply,
-                Some(
-                    Waiting::Connect
-                    | Waiting::Write { .. }
-                    | Waiting::Close { .. }
-                    | Waiting::Sync { done: false, .. },
-                )
-                | None => return,
+            let Some(kind) = conn.queue.front().and_then(ready_frame) else {
+                return;
             };
+            // The close would drop a withheld frame.
+            let is_last = matches!(
+                conn.queue.front(),
+                Some(Waiting::Last { frame: Some(_), .. })
+            );
+            if is_last && !self.may_send(db, id, kind) {
+                return;
+            }
             let Some(conn) = self.conns.get_mut(&id) else {
                 return;
             };
