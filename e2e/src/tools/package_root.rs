@@ -80,6 +80,9 @@ fn unpack(packages: &[&str], root: &Path) -> Result<()> {
         "--download-only",
         "-o",
         &archives,
+        // Tests download at the same time, each into its own directory, and install nothing.
+        "-o",
+        "Debug::NoLocking=true",
         "install",
     ];
     shell::run(Command::new("apt-get").args(options).args(packages))?;
