@@ -125,6 +125,8 @@ monitoring:
       observerSyncLag: {seconds: 5, syncSeconds: 240, window: 5m, for: 5m, criticalFor: 10m}
       observerZoneEmpty: {for: 10m}
       zoneToleranceLost: {for: 15m}
+      # Time for which a disk has had work and completed none, in seconds.
+      diskStalled: {seconds: 5, for: 1m}
       # 99th percentile of the duration of an fsync, in seconds.
       fsyncSlow: {seconds: 0.1, criticalSeconds: 0.5, for: 10m}
       # Fraction of the limit, from 0 to 1.

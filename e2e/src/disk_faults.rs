@@ -1,7 +1,7 @@
 //! Disks that damage files, are full, or fail: three servers, of which one has such a disk. Nothing
 //! that was acknowledged is lost, and that server heals, or stops and names the file and the remedy.
 
-mod bad_disk;
+pub(crate) mod bad_disk;
 mod damage;
 mod device;
 mod every_file;

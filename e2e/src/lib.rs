@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod disk_faults;
 pub mod docs;
 pub mod faults;
+pub mod gray;
 pub mod histories;
 pub mod image;
 pub mod kill_loop;
@@ -21,6 +22,7 @@ pub mod limits;
 pub mod migrate;
 pub mod mixed;
 pub mod monitoring;
+pub mod overload;
 /// Servers to talk to and to compare with.
 pub mod peers;
 pub mod pictures;

@@ -2,8 +2,8 @@
 //! little memory and few file descriptors. Clients that mean well must not notice, and when the others are gone,
 //! nothing of them is left.
 
-mod cage;
-mod honest;
+pub(crate) mod cage;
+pub(crate) mod honest;
 mod pressure;
 mod state;
 

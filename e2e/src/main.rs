@@ -9,6 +9,7 @@ use clap::{Parser, Subcommand};
 use quorate_e2e::cluster::{self, Layout, network};
 use quorate_e2e::disk_faults;
 use quorate_e2e::docs;
+use quorate_e2e::gray;
 use quorate_e2e::histories;
 use quorate_e2e::image::{self, Image};
 use quorate_e2e::kube;
@@ -17,6 +18,7 @@ use quorate_e2e::limits;
 use quorate_e2e::migrate;
 use quorate_e2e::mixed;
 use quorate_e2e::monitoring;
+use quorate_e2e::overload;
 use quorate_e2e::peers::tool::{self, PeerJob};
 use quorate_e2e::pictures;
 use quorate_e2e::progress::Progress;
@@ -76,6 +78,10 @@ enum Job {
     Transfers(transfers::Plan),
     /// Test all memory limits of servers with little memory at once.
     Limits(limits::Plan),
+    /// Run every request type at its worst size and count on small servers, while other clients write.
+    Overload(overload::Plan),
+    /// Give each role a hung disk, a slow disk, or one-way loss on a port, while clients write.
+    Gray(gray::Plan),
     /// Take the screenshots for docs/images.
     Pictures(pictures::Arguments),
     /// Build the book of docs/, and check its links.
@@ -265,6 +271,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::ReconfigMatrix(job) => reconfig::run(&progress, &job)?,
         Job::Pictures(job) => pictures::run(&progress, &job)?,
         Job::Limits(plan) => limits::run(&progress, &plan)?,
+        Job::Overload(plan) => overload::run(&progress, &plan)?,
+        Job::Gray(plan) => gray::run(&progress, &plan)?,
         Job::Transfers(plan) => transfers::run(&progress, &plan)?,
         Job::Twin(job) => twin::job::run(&progress, &job)?,
     }

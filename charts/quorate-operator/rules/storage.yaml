@@ -1,6 +1,20 @@
 groups:
   - name: quorate.storage
     rules:
+      - alert: ZkDiskStalled
+        # An fsync that never ends is in no histogram.
+        expr: |
+          max by (namespace, ensemble, pod) (zk_disk_wait_seconds) > $(diskStalled.seconds)
+          or max by (namespace, ensemble, pod) (increase(zk_disk_step_downs_total[10m])) > 0
+        for: $(diskStalled.for)
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.pod }} is stalled or cannot keep up.
+          description: >-
+            The disk of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble }} completes no write, or has
+            made the server give up its role in the last ten minutes.
+
       - alert: ZkFsyncSlow
         expr: |
           histogram_quantile(0.99,

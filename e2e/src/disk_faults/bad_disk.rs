@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
+use std::thread;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use fuser::{
@@ -50,7 +51,7 @@ pub(super) struct Fault {
 }
 
 /// The disk; dropping it unmounts it.
-pub(super) struct BadDisk {
+pub(crate) struct BadDisk {
     state: Arc<Mutex<State>>,
     _session: BackgroundSession,
 }
@@ -60,7 +61,7 @@ impl BadDisk {
     ///
     /// # Errors
     /// When that is not allowed, or the kernel has no FUSE.
-    pub(super) fn mounted_at(path: &Path) -> Result<Self> {
+    pub(crate) fn mounted_at(path: &Path) -> Result<Self> {
         let state = Arc::new(Mutex::new(State::new()));
         let session = fuser::spawn_mount(Served(state.clone()), path, &Config::default())
             .context("cannot mount a file system in user space (only root can)")?;
@@ -75,6 +76,11 @@ impl BadDisk {
         let mut state = lock(&self.state);
         state.fault = fault;
         state.hits = 0;
+    }
+
+    /// From now on each fsync takes this long, also one in progress. All other calls wait behind it.
+    pub(crate) fn delay_syncs(&self, delay: Duration) {
+        lock(&self.state).sync_delay = delay;
     }
 
     /// How many calls failed since the last [`BadDisk::set`].
@@ -139,6 +145,7 @@ struct State {
     next: u64,
     fault: Option<Fault>,
     hits: u32,
+    sync_delay: Duration,
 }
 
 impl State {
@@ -153,6 +160,7 @@ impl State {
             next: INodeNo::ROOT.0 + 1,
             fault: None,
             hits: 0,
+            sync_delay: Duration::ZERO,
         }
     }
 
@@ -403,6 +411,10 @@ impl Filesystem for Served {
     }
 
     fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        let began = Instant::now();
+        while began.elapsed() < lock(&self.0).sync_delay {
+            thread::sleep(Duration::from_millis(5));
+        }
         let done = lock(&self.0)
             .file(ino, Call::Sync, u64::MAX)
             .map(|(now, synced)| synced.clone_from(now));

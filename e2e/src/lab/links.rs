@@ -16,11 +16,16 @@ use crate::shell;
 /// A hardware address that nobody has.
 const NOBODY: &str = "02:00:00:00:00:01";
 
+/// The last byte of a gateway with that hardware address, and the number of the routing table that leads to it.
+const NOWHERE: u8 = 200;
+
 /// The links of a network that are not as they were.
 #[derive(Debug)]
 pub struct Links {
     slow: Vec<u8>,
     cut: Vec<(u8, u8)>,
+    /// The server of each rule that loses the packets of a port.
+    filtered: Vec<u8>,
     has_netem: bool,
 }
 
@@ -42,6 +47,7 @@ impl Links {
         Ok(Self {
             slow: Vec::new(),
             cut: Vec::new(),
+            filtered: Vec::new(),
             has_netem,
         })
     }
@@ -89,6 +95,37 @@ impl Links {
         Ok(())
     }
 
+    /// Loses the TCP packets that one server sends to another, from or to one of these ports.
+    ///
+    /// # Errors
+    /// As [`Links::slow`].
+    pub fn cut_ports(&mut self, network: &Network, from: u8, to: u8, ports: &[u16]) -> Result<()> {
+        let ip = |line: String| {
+            inside(
+                &network.namespace(from),
+                "ip",
+                &line.split(' ').collect::<Vec<_>>(),
+            )
+        };
+        let (gateway, target) = (network.address(NOWHERE), network.address(to));
+        ip(format!(
+            "neigh replace {gateway} lladdr {NOBODY} nud permanent dev eth0"
+        ))?;
+        ip(format!(
+            "route replace default via {gateway} table {NOWHERE}"
+        ))?;
+        for (port, side) in ports
+            .iter()
+            .flat_map(|port| [(port, "sport"), (port, "dport")])
+        {
+            ip(format!(
+                "rule add to {target} ipproto tcp {side} {port} table {NOWHERE}"
+            ))?;
+            self.filtered.push(from);
+        }
+        Ok(())
+    }
+
     /// Makes all links good again.
     ///
     /// # Errors
@@ -101,6 +138,10 @@ impl Links {
                 &network.namespace(server),
                 &["delete", "dev", "eth0", "root"],
             )?;
+        }
+        for server in self.filtered.drain(..) {
+            let words = ["rule", "delete", "table", &NOWHERE.to_string()];
+            inside(&network.namespace(server), "ip", &words)?;
         }
         self.cut.sort_unstable();
         self.cut.dedup();

@@ -17,7 +17,7 @@ const REMOVALS_MAX: usize = 100;
 
 /// A control group with a limit of memory, of either version.
 #[derive(Debug)]
-pub(super) struct Cage {
+pub(crate) struct Cage {
     group: PathBuf,
     /// Where this process belongs.
     home: PathBuf,
@@ -25,7 +25,7 @@ pub(super) struct Cage {
 
 impl Cage {
     /// Makes a group of this name.
-    pub(super) fn new(name: &str, bytes: u64) -> Result<Self> {
+    pub(crate) fn new(name: &str, bytes: u64) -> Result<Self> {
         let unified = Path::new(MOUNT).join("cgroup.controllers").exists();
         let (root, file) = if unified {
             let root = PathBuf::from(MOUNT);
@@ -51,7 +51,7 @@ impl Cage {
     }
 
     /// Does `work`, and whatever process it starts stays in the group.
-    pub(super) fn within<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    pub(crate) fn within<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         enter(&self.group)?;
         let outcome = work();
         enter(&self.home)?;
@@ -77,7 +77,7 @@ impl Drop for Cage {
 }
 
 /// Lets a process that has just begun open `max` files, and no more whatever it tries.
-pub(super) fn limit_files(process: &Process, max: u64) -> Result<()> {
+pub(crate) fn limit_files(process: &Process, max: u64) -> Result<()> {
     let id = Pid::from_raw(i32::try_from(process.id())?);
     let few = Rlimit {
         current: Some(max),
@@ -88,7 +88,7 @@ pub(super) fn limit_files(process: &Process, max: u64) -> Result<()> {
 }
 
 /// Lets this process open as many as it may.
-pub(super) fn open_many() -> Result<()> {
+pub(crate) fn open_many() -> Result<()> {
     let own = getrlimit(Resource::Nofile);
     let all = Rlimit {
         current: own.maximum,

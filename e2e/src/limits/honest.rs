@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 
 use crate::peers::Client;
-use crate::peers::client::flags::PERSISTENT;
+use crate::peers::client::flags::EPHEMERAL_SEQUENTIAL;
 
 /// Clients of each server.
 const EACH: usize = 2;
@@ -23,18 +23,18 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Clients at work.
 #[derive(Debug)]
-pub(super) struct Honest {
+pub(crate) struct Honest {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Result<Vec<Duration>>>>,
 }
 
 /// How long they waited.
 #[derive(Debug)]
-pub(super) struct Latencies {
+pub(crate) struct Latencies {
     count: usize,
     median: Duration,
     most: Duration,
-    pub(super) longest: Duration,
+    pub(crate) longest: Duration,
 }
 
 impl fmt::Display for Latencies {
@@ -49,7 +49,7 @@ impl fmt::Display for Latencies {
 }
 
 impl Honest {
-    pub(super) fn start(addresses: &[SocketAddr]) -> Result<Self> {
+    pub(crate) fn start(addresses: &[SocketAddr]) -> Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
         let mut threads = Vec::new();
         for (n, address) in addresses
@@ -59,8 +59,7 @@ impl Honest {
             .enumerate()
         {
             let mut client = Client::connect(*address, SESSION)?;
-            let path = format!("/honest-{n}");
-            client.create(&path, b"0", PERSISTENT)?;
+            let path = client.create(&format!("/honest-{n}-"), b"0", EPHEMERAL_SEQUENTIAL)?;
             let stop = stop.clone();
             let work = move || go_on(client, &path, &stop).with_context(|| path.clone());
             threads.push(thread::Builder::new().name("honest".into()).spawn(work)?);
@@ -69,7 +68,7 @@ impl Honest {
     }
 
     /// Fails as soon as one of them has given up.
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         ensure!(
             !self.threads.iter().any(JoinHandle::is_finished),
             "a client that means well gave up"
@@ -77,7 +76,7 @@ impl Honest {
         Ok(())
     }
 
-    pub(super) fn stop(self) -> Result<Latencies> {
+    pub(crate) fn stop(self) -> Result<Latencies> {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Vec::new();
         for thread in self.threads {

@@ -154,6 +154,18 @@ impl Process {
         })
     }
 
+    /// The processor time that it has used.
+    ///
+    /// # Errors
+    /// When the process is gone.
+    pub fn cpu_time(&self) -> Result<Duration> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
+        // The name of the program may contain anything. utime and stime are in hundredths of a second.
+        let (_, fields) = stat.rsplit_once(") ").context("no process status")?;
+        let ticks = fields.split(' ').skip(11).take(2).map(str::parse::<u64>);
+        Ok(Duration::from_millis(10 * ticks.sum::<Result<u64, _>>()?))
+    }
+
     /// The end of what it wrote, for an error.
     #[must_use]
     pub fn log_tail(&self) -> String {

@@ -5,4 +5,5 @@ mod disks;
 mod full_disk;
 mod histories;
 mod limits;
+mod overload;
 mod refusals;

@@ -134,6 +134,10 @@ bugs! {
     restores_share_an_epoch;
     /// Lets a second server with the id of a running follower replace it.
     clone_replaces_follower;
+    /// Lets a server that has failed to lead win the next election again.
+    failed_leader_stands_again;
+    /// Keeps the leadership while the disk is stalled.
+    stalled_leader_stays;
     /// Keeps held connections when the whole state was replaced, as if nothing was missed.
     guesses_after_snapshot;
     /// Reads a snapshot from the state as it is then and not as it was when the snapshot was taken.

@@ -68,6 +68,12 @@ pub struct PeerConfig {
     pub bugs: Bugs,
 }
 
+/// A disk that completes no operation for this long is stalled, ms: half of `syncLimit`.
+#[must_use]
+pub fn disk_stall_ms(tick_ms: u64, sync_limit: u64) -> u64 {
+    tick_ms * sync_limit / 2
+}
+
 /// The least that can be asked for of applied transactions in memory (`commitLogCount`).
 pub const COMMITTED_LOG_LEN: usize = 500;
 
@@ -137,6 +143,12 @@ pub struct ClientLimits {
     pub watches_bytes: u64,
     /// Sessions that it knows, those of the whole ensemble, before it takes no new one.
     pub sessions: u64,
+    /// Bytes of one transaction. Invariant: every member accepts a proposal of this size, and the log a record.
+    pub txn_bytes: u64,
+    /// Bytes of the identities of one connection, which are forwarded with each of its writes.
+    pub identities_bytes: u64,
+    /// Bytes of transactions that may wait for this server's disk.
+    pub disk_backlog_bytes: u64,
 }
 
 impl Default for ClientLimits {
@@ -146,6 +158,9 @@ impl Default for ClientLimits {
             replies_bytes: u64::MAX,
             watches_bytes: u64::MAX,
             sessions: u64::MAX,
+            txn_bytes: u64::MAX,
+            identities_bytes: u64::MAX,
+            disk_backlog_bytes: u64::MAX,
         }
     }
 }

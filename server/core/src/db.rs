@@ -31,12 +31,13 @@ pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
 pub use recovery::{Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
 
+pub(crate) use acl::acl_weight;
 pub(crate) use config_node::{config_in, config_of, parse_config};
-pub(crate) use digest::node_digest;
+pub(crate) use digest::{node_digest, restated_digest};
 pub(crate) use node::{Node, container_owner, owner_session, ttl_of, ttl_owner};
 pub(crate) use path::{is_valid, parent_of};
-pub(crate) use quota::Figures;
 pub use quota::QuotaTotals;
+pub(crate) use quota::{Figures, recounted_by};
 pub(crate) use recovery::keep_recent;
 pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
@@ -132,6 +133,11 @@ impl Database {
         self.tree.children(path)
     }
 
+    /// The lengths of those names.
+    pub(crate) fn child_name_lens(&self, path: &str) -> impl Iterator<Item = usize> {
+        self.tree.child_name_lens(path)
+    }
+
     /// Number of nodes below `path`.
     pub(crate) fn descendants(&self, path: &str) -> u64 {
         self.tree.count_below(path)
@@ -145,6 +151,11 @@ impl Database {
     /// The same without counting a reference, which threads that read at once would all write to.
     pub(crate) fn acl_in_place(&self, node: &Node<'_>) -> Option<&[Acl]> {
         self.acls.in_place(node.head.acl_id)
+    }
+
+    /// An upper bound of the [`acl_weight`] of every ACL.
+    pub(crate) fn acl_weight_max(&self) -> u64 {
+        self.acls.weight_max()
     }
 
     /// The session table: id and time-out in ms.
@@ -169,15 +180,20 @@ impl Database {
         self.owners.owned_by(session)
     }
 
+    /// The lengths of those paths.
+    pub(crate) fn ephemeral_path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
+        self.owners.path_lens(session)
+    }
+
     /// All ephemerals with their owners.
     pub fn ephemerals(&self) -> impl Iterator<Item = (SessionId, String)> {
         self.owners.owned()
     }
 
-    /// Paths of containers and of nodes with a time to live, in byte order.
-    pub(crate) fn containers_and_ttls(&self) -> impl Iterator<Item = String> {
+    /// Paths of containers and of nodes with a time to live, in byte order from `first` on.
+    pub(crate) fn containers_and_ttls(&self, first: &str) -> impl Iterator<Item = String> {
         self.containers_and_ttls
-            .iter()
+            .iter_from(first.as_bytes())
             .map(|entry| entry.text_from(0))
     }
 

@@ -1,14 +1,15 @@
 //! The contract between the core and any shell: what comes in, what goes out.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_wire::client::{ConnectRequest, OpCode, Request, RequestHeader};
 use zk_wire::election::Notification;
 use zk_wire::quorum::Packet;
-use zk_wire::{DecodeError, Epoch, Id, Sid, Xid, Zxid};
+use zk_wire::{DecodeError, Epoch, Id, SessionId, Sid, Xid, Zxid};
 
-use crate::config::Credentials;
+use crate::config::{AuthSettings, Credentials};
 use crate::db::{Database, Entry, Recent, Recovery};
 use crate::ensemble::Configs;
 use crate::sasl::{Judged, NONCE_LEN};
@@ -131,6 +132,8 @@ pub enum Input {
         /// The decoded frame.
         frame: ClientFrame,
     },
+    /// Answer to [`Output::Read`], also if its connection has closed.
+    ReadDone(Box<LargeReply>),
     /// The leadership is to be transferred, if this server has it: answered by one of the events
     /// `Transferred`, `TransferFailed` and `TransferRefused`.
     Transfer {
@@ -361,6 +364,8 @@ pub enum Output {
         /// Payload.
         frame: Bytes,
     },
+    /// Call [`LargeRead::run`] outside of the core's lock; answered with [`Input::ReadDone`].
+    Read(Box<LargeRead>),
     /// Close a client connection after what was sent before.
     CloseClient {
         /// The client connection.
@@ -373,6 +378,30 @@ pub enum Output {
     Discard(Discarded),
     /// Something to log and count; changes nothing.
     Event(PeerEvent),
+}
+
+/// A read that takes too long for a turn, with a snapshot of the state that it sees.
+#[derive(Debug)]
+pub struct LargeRead {
+    pub(crate) conn: ConnId,
+    pub(crate) xid: Xid,
+    pub(crate) request: Request,
+    pub(crate) session: SessionId,
+    pub(crate) identities: Arc<[Id]>,
+    pub(crate) settings: Arc<AuthSettings>,
+    pub(crate) db: Database,
+    pub(crate) bytes_max: u64,
+}
+
+/// The result of a [`LargeRead`].
+#[derive(Debug)]
+pub struct LargeReply {
+    pub(crate) conn: ConnId,
+    pub(crate) frame: Bytes,
+    /// Whether `frame` is an error, because the reply would be too long.
+    pub(crate) is_refused: bool,
+    /// The paths that were read, with the bytes that each counts for its namespace.
+    pub(crate) traffic: Vec<(String, u64)>,
 }
 
 /// What is to be dropped, and nothing else.

@@ -50,7 +50,8 @@ pub use config::{
 pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotPieces};
 pub use ensemble::Configs;
 pub use io::{
-    ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, Output, Outputs, SESSION_ENDED,
+    ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply, LinkId, Output,
+    Outputs, SESSION_ENDED,
 };
 pub use peer::{Peer, SharedRead};
 pub use sasl::NONCE_LEN;

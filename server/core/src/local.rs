@@ -21,7 +21,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
 use crate::audit::Audited;
-use crate::config::PeerConfig;
+use crate::config::{PeerConfig, disk_stall_ms};
 use crate::db::{
     CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, RestoredState,
     TxnOutcome, config_in,
@@ -213,7 +213,21 @@ impl Local {
     /// Gives a disk operation out; `after` is for the present role.
     pub(crate) fn disk(&mut self, op: DiskOp, after: Option<After>, out: &mut Outputs) {
         let after = after.map(|a| (self.role_no, a));
-        self.disk.submit(op, after, out);
+        self.disk.submit(op, after, self.awake.now(), out);
+    }
+
+    /// See [`disk_stall_ms`].
+    pub(crate) fn disk_stall_ms(&self) -> u64 {
+        disk_stall_ms(self.cfg.tick_ms, self.cfg.sync_limit)
+    }
+
+    /// Whether the disk has completed nothing for too long. A pause of this process is no evidence of that.
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        let stalled_at = self
+            .disk
+            .busy_since()
+            .map(|at| at.plus(self.disk_stall_ms()));
+        self.awake.judges() && stalled_at.is_some_and(|at| at <= self.awake.now())
     }
 
     /// Hands a transaction to the log.
@@ -247,6 +261,11 @@ impl Local {
         let header = entry.txn.header;
         let zxid = header.zxid;
         let mut changes = std::mem::take(&mut self.changes);
+        while self.db.apply_slice(&entry.txn, &mut changes) {
+            self.report_changes(entry, &changes, way, out);
+            self.clients.notify(&self.db, &header, &changes, out);
+            changes.clear();
+        }
         let mut outcome = self.db.apply(&entry.txn, &mut changes);
         let instead = self.instead.remove(&(header.session, header.xid));
         if let (TxnOutcome::Failed(_), Some(code)) = (&outcome, instead) {
@@ -266,12 +285,7 @@ impl Local {
             proposed_ms: (way == Way::Live).then_some(header.time_ms),
             asked_here: self.clients.has_session(header.session),
         }));
-        if way == Way::Live {
-            self.clients.wrote(&changes, out);
-        }
-        if self.cfg.audit && outcome == TxnOutcome::SessionClosed {
-            out.extend(gone_with(header.session, &changes));
-        }
+        self.report_changes(entry, &changes, way, out);
         let released = self
             .clients
             .applied(&self.db, &header, outcome, &changes, out);
@@ -279,6 +293,16 @@ impl Local {
         changes.clear();
         changes.shrink_to(CHANGES_KEPT);
         self.changes = changes;
+    }
+
+    /// Reports changes to the metrics and the audit log.
+    fn report_changes(&mut self, entry: &Entry, changes: &[Change], way: Way, out: &mut Outputs) {
+        if way == Way::Live {
+            self.clients.wrote(changes, out);
+        }
+        if self.cfg.audit && ends_session(entry) {
+            out.extend(gone_with(entry.txn.header.session, changes));
+        }
     }
 
     /// Settles the session of a connection that waits for it. What earlier connections of the session
@@ -378,6 +402,7 @@ impl Local {
         let current = self.epochs.current;
         assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
         self.serving = true;
+        self.ballot.failed_attempts = 0;
         for entry in self.tail.take() {
             self.apply(&entry, Way::History, out);
         }

@@ -81,7 +81,7 @@ impl Peer {
         let role = match &self.role {
             Role::Draining => None,
             Role::Looking(looking) => Some(looking.deadline()),
-            Role::Leading(leading) => leading.deadline(),
+            Role::Leading(leading) => leading.deadline(&self.local),
             Role::Learner(learner) => Some(learner.deadline(&self.local.awake)),
         };
         [
@@ -91,10 +91,21 @@ impl Peer {
             self.renewal_deadline(),
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
+            self.stands_back_until(),
+            self.has_work().then(|| self.local.awake.now()),
         ]
         .into_iter()
         .flatten()
         .min()
+    }
+
+    /// Whether work is left that exceeded the budget of an input. The deadline has come then.
+    #[must_use]
+    pub fn has_work(&self) -> bool {
+        let local = &self.local;
+        local.clients.has_deferred()
+            || local.clients.has_watches_to_purge()
+            || self.role.leading().is_some_and(|l| l.has_work(local))
     }
 
     /// Handles one input and appends what is to be done.
@@ -207,6 +218,11 @@ impl Peer {
                 self.client_connect(conn, who, &request, now, out)
             }
             Input::ClientFrame { conn, frame } => self.client_frame(conn, frame, now, out),
+            Input::ReadDone(reply) => {
+                let local = &mut self.local;
+                local.clients.finish_large_read(&local.db, *reply, out);
+                Ok(())
+            }
             Input::Transfer {
                 to,
                 patience_ms,
@@ -237,6 +253,9 @@ impl Peer {
     fn tick(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         self.expire_local_sessions(now, out);
         self.local.clients.close_overdue(now.mono, out);
+        self.local.clients.purge_watches();
+        self.run_deferred(now, out)?;
+        self.vote_again_if_due(now, out);
         let outcome = match &mut self.role {
             Role::Draining => None,
             Role::Looking(looking) => looking.tick(&self.local.ensemble, now.mono, out),
@@ -250,7 +269,7 @@ impl Peer {
     }
 
     fn disk_done(&mut self, through: DiskSeq, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
-        let mut due = self.local.disk.done(through, self.local.role_no);
+        let mut due = self.local.disk.done(through, self.local.role_no, now.mono);
         let is_cumulative = match &self.role {
             Role::Learner(learner) => learner.leader_takes_cumulative_acks(),
             Role::Leading(_) | Role::Draining | Role::Looking(_) => true,
@@ -280,7 +299,7 @@ impl Peer {
         if let Role::Learner(learner) = &mut self.role {
             if let Err(over) = learner.truncated(recovery, &mut self.local, now, out) {
                 // The next election waits for this operation.
-                self.local.disk.done(seq, self.local.role_no);
+                self.local.disk.done(seq, self.local.role_no, now.mono);
                 return Err(over);
             }
         } else {
@@ -364,8 +383,11 @@ impl Peer {
             why: why.to_owned(),
         }));
         self.local.role_no += 1;
+        let failed = &mut self.local.ballot.failed_attempts;
+        *failed = failed.saturating_add(u32::from(!self.local.serving));
         self.local.serving = false;
         self.local.clients.abort_renewal();
+        self.local.clients.reset_window();
         self.suspend_clients(now, out);
         let bugs = self.local.cfg.bugs;
         if bugs.zk2845_tail_is_forgotten() {

@@ -198,6 +198,10 @@ pub struct Status {
     pub proposals_outstanding: u64,
     /// As leader: syncs of clients that wait for a commit.
     pub pending_syncs: u64,
+    /// Since when the disk has had work and completed none; `None` while it is idle.
+    pub disk_busy_since: Option<Mono>,
+    /// Bytes of transactions that wait for the disk.
+    pub disk_backlog_bytes: u64,
     /// Transactions since a snapshot was begun, or since the start.
     pub txns_since_snapshot: u64,
     /// Transactions that are kept in memory for learners.
@@ -286,6 +290,19 @@ pub enum ClientLimit {
     Watches,
     /// Sessions: a new one was refused.
     Sessions,
+}
+
+/// Why a request was refused for its size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Oversized {
+    /// Its transaction could exceed [`crate::config::ClientLimits::txn_bytes`].
+    Transaction,
+    /// Its reply would exceed [`crate::config::ClientLimits::replies_bytes`].
+    Reply,
+    /// The ACL checks and quota recounts of a multi take too long.
+    Work,
+    /// It would give its connection too many identities, or too long ones.
+    Identities,
 }
 
 /// What a client hears that names the ensemble which it wants.
@@ -410,8 +427,10 @@ pub enum PeerEvent {
     Wrote {
         /// First part of the path.
         namespace: Arc<str>,
-        /// Lengths of path and data, bytes.
+        /// Lengths of paths and data, bytes.
         bytes: u64,
+        /// The number of changes that `bytes` adds up.
+        count: u64,
     },
     /// The node of a namespace itself was deleted.
     NamespaceGone {
@@ -484,6 +503,20 @@ pub enum PeerEvent {
         /// Of what.
         limit: ClientLimit,
     },
+    /// A request was refused for its size.
+    RequestRefused {
+        /// Its session.
+        session: SessionId,
+        /// The limit that it exceeds.
+        limit: Oversized,
+    },
+    /// This server gives up its role, because the others do not wait for its disk.
+    DiskTooSlow {
+        /// The role.
+        state: ServerState,
+    },
+    /// This server has failed to lead, and lets the others elect a leader without it first.
+    StandsBack,
     /// A connection that was held without a leader closed.
     HoldEnded {
         /// The reason.

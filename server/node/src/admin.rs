@@ -101,6 +101,12 @@ fn unready(context: &ServerContext) -> Option<String> {
         return Some("the server's main loop does not respond".into());
     }
     let s = &published.status;
+    if let Some(stall) = context.disk_stall(s) {
+        return Some(format!(
+            "the disk has completed no write for {} ms",
+            stall.as_millis()
+        ));
+    }
     if s.serving {
         return None;
     }

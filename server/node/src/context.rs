@@ -9,6 +9,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, Guard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+use zk_core::config::disk_stall_ms;
 use zk_core::{ConnId, Peer, RecoveryBuilder, Status};
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
@@ -214,6 +215,22 @@ impl ServerContext {
         if tokio::time::timeout(REFRESH_LIMIT, self.queries.publish()).await != Ok(true) {
             tracing::debug!("the main loop does not answer; showing its last status");
         }
+    }
+
+    /// For how long the disk has had work and completed none.
+    #[must_use]
+    pub fn disk_wait(&self, status: &Status) -> Duration {
+        let now = self.clock.now().mono;
+        status
+            .disk_busy_since
+            .map_or(Duration::ZERO, |at| now.since(at))
+    }
+
+    /// The same, if the disk counts as stalled.
+    #[must_use]
+    pub fn disk_stall(&self, status: &Status) -> Option<Duration> {
+        let stall_ms = disk_stall_ms(self.settings.tick_ms, self.settings.sync_limit);
+        Some(self.disk_wait(status)).filter(|wait| *wait >= Duration::from_millis(stall_ms))
     }
 
     /// Replaces the picture.

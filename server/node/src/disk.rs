@@ -2,8 +2,7 @@
 //!
 //! It takes all that is queued, appends, flushes once, and reports; the next batch gathers while
 //! the disk works. The queue is a list under a lock and not a channel, because neither side may wait
-//! for the other in a circle: the driver asks [`DiskQueue::has_room`] before it takes more work from
-//! clients, and the storage thread leaves its reports where the driver finds them.
+//! for the other: the core bounds what it queues, and the storage thread leaves its reports where the driver finds them.
 
 mod open;
 mod reading;
@@ -24,12 +23,6 @@ use zk_wire::Zxid;
 pub use open::{OpenError, Opened, lock, read};
 pub use reading::Reading;
 pub use worker::spawn;
-
-/// Operations that may wait before clients are held back: several full batches.
-const BACKLOG_OPS: usize = 20_000;
-
-/// And their bytes.
-const BACKLOG_BYTES: usize = 128 * 1024 * 1024;
 
 /// What the driver hears.
 #[derive(Debug)]
@@ -65,7 +58,6 @@ struct Job {
 #[derive(Debug, Default)]
 struct Todo {
     ops: VecDeque<Job>,
-    bytes: usize,
     closed: bool,
     /// Whether the storage thread sleeps; waking it is a system call even if it does not.
     is_waited_for: bool,
@@ -78,9 +70,7 @@ impl DiskQueue {
 
     /// Adds an operation; [`DiskQueue::flush`] makes it known.
     pub fn push(&self, seq: DiskSeq, op: DiskOp, since: Duration) {
-        let mut todo = self.lock();
-        todo.bytes += bytes_of(&op);
-        todo.ops.push_back(Job { seq, op, since });
+        self.lock().ops.push_back(Job { seq, op, since });
     }
 
     /// Wakes the storage thread if there is work.
@@ -97,13 +87,6 @@ impl DiskQueue {
     #[must_use]
     pub fn is_busy(&self) -> bool {
         !self.lock().is_waited_for
-    }
-
-    /// Whether more work may be made for the disk.
-    #[must_use]
-    pub fn has_room(&self) -> bool {
-        let todo = self.lock();
-        todo.ops.len() < BACKLOG_OPS && todo.bytes < BACKLOG_BYTES
     }
 
     /// The storage thread ends when it has done what is queued.
@@ -134,7 +117,6 @@ impl DiskQueue {
         let mut todo = self.lock();
         loop {
             if !todo.ops.is_empty() {
-                todo.bytes = 0;
                 return Some(std::mem::take(&mut todo.ops));
             }
             if todo.closed {
@@ -164,22 +146,6 @@ impl DiskQueue {
         } else {
             reports.push_back(report);
         }
-    }
-}
-
-fn bytes_of(op: &DiskOp) -> usize {
-    match op {
-        DiskOp::Append { raw, .. } => raw.len(),
-        // Snapshots are read from the tree when their turn comes; of the others there are a few lines.
-        DiskOp::AcceptedEpoch(_)
-        | DiskOp::CurrentEpoch(_)
-        | DiskOp::Config(_)
-        | DiskOp::Initialize
-        | DiskOp::Distrust
-        | DiskOp::InstallSnapshot(_)
-        | DiskOp::SaveSnapshot(_)
-        | DiskOp::ReadLog { .. }
-        | DiskOp::Truncate { .. } => 0,
     }
 }
 
@@ -216,18 +182,5 @@ mod tests {
             Some(DiskReport::Done(DiskSeq(3)))
         ));
         assert!(queue.next_report().is_none());
-    }
-
-    #[test]
-    fn a_long_backlog_holds_clients_back() {
-        let queue = DiskQueue::default();
-        assert!(queue.has_room());
-        for n in 0..BACKLOG_OPS as u64 {
-            let (seq, op) = append(n);
-            queue.push(seq, op, Duration::ZERO);
-        }
-        assert!(!queue.has_room());
-        assert_eq!(queue.take().map(|ops| ops.len()), Some(BACKLOG_OPS));
-        assert!(queue.has_room());
     }
 }

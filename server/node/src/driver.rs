@@ -2,15 +2,19 @@
 //!
 //! It takes what the sockets and the disk bring, some at a time, runs a turn of the core, and sleeps until something
 //! comes or the core's deadline. It runs on the threads of the sockets, mostly on the one that woke it, because waking
-//! another thread costs more than a request. It never waits for a socket or for the disk. When the disk falls behind,
-//! it takes no more from clients, but goes on hearing peers: a leader with a slow disk still answers its followers.
+//! another thread costs more than a request. It never waits for a socket or for the disk.
+//!
+//! Each source of inputs has a time budget per turn, and the rest waits for the next turn. The core decides about the order
+//! of expensive requests, and about backpressure from the disk.
 
+mod keepalive;
 pub mod query;
 pub mod router;
 mod shared;
 mod touched;
 mod turn;
 
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -26,6 +30,7 @@ use crate::driver::router::Router;
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 
+pub use keepalive::Keepalive;
 pub use shared::SharedCore;
 use turn::Core;
 
@@ -65,21 +70,28 @@ impl Driver {
 
     async fn run(mut self) {
         let clock = self.context.clock;
-        let mut clients = Vec::with_capacity(TURN_MAX);
-        let mut peers = Vec::with_capacity(TURN_MAX);
+        let mut clients = VecDeque::with_capacity(TURN_MAX);
+        let mut peers = VecDeque::with_capacity(TURN_MAX);
         let mut stop = pin!(async move { drop(self.stop.wait_for(|stop| *stop).await) });
         let mut timer = pin!(sleep_until(clock.instant(clock.now().mono)));
-        let mut alarm = self.core.turn(Core::start);
+        let mut next = self.core.turn(Core::start);
         loop {
-            if let Some(at) = alarm {
+            if let Some(at) = next.alarm {
                 timer.as_mut().reset(clock.instant(at));
+            }
+            let has_work = next.has_work || !peers.is_empty() || !clients.is_empty();
+            if has_work {
+                // The sockets of this thread get their turn.
+                yield_now().await;
             }
             let mut query = None;
             tokio::select! {
                 () = &mut stop => break,
+                () = std::future::ready(()), if has_work => {}
                 () = self.disk.reported() => {}
-                _ = self.peers.recv_many(&mut peers, TURN_MAX) => {}
-                _ = self.clients.recv_many(&mut clients, TURN_MAX), if self.disk.has_room() => {
+                Some(message) = self.peers.recv(), if !has_work => peers.push_back(message),
+                Some(message) = self.clients.recv(), if !has_work => {
+                    clients.push_back(message);
                     // While writes have to wait anyway, other connections that are ready may share their turn.
                     if self.disk.is_busy() {
                         yield_now().await;
@@ -89,10 +101,8 @@ impl Driver {
                 () = &mut timer => {}
             }
             take_more(&mut self.peers, &mut peers);
-            if self.disk.has_room() {
-                take_more(&mut self.clients, &mut clients);
-            }
-            alarm = self.core.turn(|core| {
+            take_more(&mut self.clients, &mut clients);
+            next = self.core.turn(|core| {
                 core.disk_reports();
                 core.peer_messages(&mut peers);
                 core.client_messages(&mut clients);
@@ -108,7 +118,7 @@ impl Driver {
 }
 
 /// Fills a turn with what waits.
-fn take_more<T>(queue: &mut mpsc::Receiver<T>, turn: &mut Vec<T>) {
+fn take_more<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
     let room = TURN_MAX.saturating_sub(turn.len());
     turn.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
 }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use zk_wire::client::{
-    ConnectRequest, ConnectResponse, ErrorCode, ReplyHeader, Request, WatcherEvent,
+    ConnectRequest, ConnectResponse, ErrorCode, MultiOp, ReplyHeader, Request, WatcherEvent,
 };
 use zk_wire::jute::Reader;
 use zk_wire::{SessionId, Xid, Zxid};
@@ -286,6 +286,7 @@ impl Client {
                 self.id,
                 session.next_xid,
                 session.watches.len(),
+                cx.q.now(),
             )
         {
             let xid = Xid(session.next_xid - connection.uncounted);
@@ -552,7 +553,10 @@ impl Client {
 
 /// Whether a request makes a local session known to all.
 fn makes_ephemeral(request: &Request) -> bool {
+    let in_multi =
+        |op: &MultiOp| matches!(op, MultiOp::Create { create, .. } if create.flags & 1 != 0);
     matches!(request, Request::Create { create, .. } if create.flags & 1 != 0)
+        || matches!(request, Request::Multi(ops) if ops.iter().any(in_multi))
 }
 
 fn send(cx: &mut Context, connection: &mut Connection, xid: Xid, request: Request) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checks::Checks;
+use crate::gray::{Port, PortLoss};
 use crate::mistakes::Cloned;
 use crate::net::{Host, Net, StreamId};
 use crate::queue::{Queue, Us};
@@ -32,6 +33,9 @@ pub(crate) struct Context {
     pub may_leave: BTreeSet<u8>,
     /// How much slower a disk is than usual.
     pub slow_disks: BTreeMap<u8, u64>,
+    /// Until when a disk hangs.
+    pub hung_disks: BTreeMap<u8, Us>,
+    pub port_loss: Option<PortLoss>,
     /// Whether faults happen.
     pub faults: bool,
     /// The next acknowledgement of a write is followed by a loss of power everywhere.
@@ -82,6 +86,16 @@ impl Context {
     pub(crate) fn disk_us(&mut self, sid: u8) -> Us {
         let (low, high) = self.params.disk_us;
         let factor = self.slow_disks.get(&sid).copied().unwrap_or(1);
-        self.dice.between(low, high) * factor
+        let hangs = self
+            .hung_disks
+            .get(&sid)
+            .map_or(0, |until| until.saturating_sub(self.q.now()));
+        hangs + self.dice.between(low, high) * factor
+    }
+
+    /// Whether what server `from` sends to server `to` on this port is lost.
+    pub(crate) fn loses(&self, port: Port, from: u8, to: u8) -> bool {
+        self.port_loss
+            .is_some_and(|loss| loss.drops(port, (from, to), self.q.now()))
     }
 }

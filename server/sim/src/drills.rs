@@ -81,13 +81,15 @@ impl World {
             return self.next_step(LOOK_US, Step::Next);
         };
         self.cx.checks.counts.drills += 1;
+        if self.scenario_dice.percent(25) {
+            return self.gray_drill(leader);
+        }
         let quiet = self.scenario_dice.percent(70);
         for client in self.clients.values_mut() {
             let mode = if quiet { Mode::Quiet } else { Mode::Random };
             client.workload.set_mode(mode);
         }
-        let sids = self.sids();
-        let now = self.cx.q.now();
+        let (sids, now) = (self.sids(), self.cx.q.now());
         let which = self.scenario_dice.between(0, 10);
         self.cx
             .trace

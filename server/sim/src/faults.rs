@@ -52,11 +52,15 @@ pub(crate) enum Fault {
     Flap,
     /// A client only pings, or only syncs and reads, for a while.
     IdleClient,
+    /// One disk completes nothing for a while.
+    HungDisk,
+    /// One port of a server loses one direction.
+    OneWayPort,
 }
 
 impl Fault {
     /// All of them; the weights of a run are in this order.
-    pub(crate) const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerLoss,
         Self::LeaderLoss,
@@ -77,6 +81,8 @@ impl Fault {
         Self::BrokenTransfer,
         Self::Flap,
         Self::IdleClient,
+        Self::HungDisk,
+        Self::OneWayPort,
     ];
 
     /// Draws one by `weights`.

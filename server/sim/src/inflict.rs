@@ -190,6 +190,14 @@ impl World {
             }
             Fault::Flap => self.flap(between(&[sid], &others)),
             Fault::IdleClient => self.idle_client(),
+            Fault::HungDisk => {
+                let us = partition_us(&mut self.cx.dice);
+                self.hang_disk(sid, us);
+            }
+            Fault::OneWayPort => {
+                let us = partition_us(&mut self.cx.dice);
+                self.lose_one_way(sid, us);
+            }
             Fault::CutStream => {
                 let cx = &mut self.cx;
                 cx.net.cut_one(&mut cx.q, &mut cx.dice);
@@ -310,6 +318,8 @@ impl World {
             | Fault::SlowDisk
             | Fault::Flap
             | Fault::IdleClient
+            | Fault::HungDisk
+            | Fault::OneWayPort
             | Fault::LagThenBlackout => between(&[sid], others),
         };
         // A firewall that rejects packets on one side: that side sees resets at once, and the other only silence.

@@ -26,16 +26,20 @@
 //! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup,
 //! or people make mistakes (`mistakes.rs`). [`search`] continues runs from the situations that few of them reach.
 //!
-//! Left out: disk errors other than crashes, and Apache servers in the ensemble (some servers run without
+//! Turns take time (`cost.rs`), and in some runs clients send large requests. Servers also fail partly (`gray.rs`).
+//!
+//! Left out: disk errors other than crashes and hangs, and Apache servers in the ensemble (some servers run without
 //! our extensions, as Apache's do).
 
 mod checks;
 mod client;
 mod context;
+mod cost;
 mod disk;
 mod drills;
 mod faults;
 mod fs;
+mod gray;
 mod inflict;
 mod intake;
 mod invariants;

@@ -10,6 +10,7 @@ use zk_wire::quorum::{From as Side, Packet};
 use zk_wire::{SessionId, Sid, Zxid};
 
 use crate::context::Context;
+use crate::gray::Port;
 use crate::intake::{FIELD_LEN_MAX, Incoming, Intake};
 use crate::invariants::{CheckResult, Violation};
 use crate::net::{End, Host, Piece, StreamId};
@@ -39,6 +40,8 @@ pub(crate) struct Ports {
     pub streams: BTreeMap<StreamId, Attached>,
     pub conns: BTreeMap<ConnId, StreamId>,
     pub links: BTreeMap<LinkId, StreamId>,
+    /// Streams that have lost bytes.
+    pub broken: BTreeSet<StreamId>,
     /// Links that are being dialed.
     pub dialing: BTreeSet<LinkId>,
     /// Sessions heard since the last answer to a ping of the leader.
@@ -184,9 +187,26 @@ impl Server {
         piece: Piece,
     ) -> CheckResult {
         match piece {
+            Piece::Data(_) if self.loses(cx, stream) => Ok(()),
             Piece::Data(bytes) => self.bytes(cx, stream, bytes),
             Piece::Fin => self.fin(cx, stream),
         }
+    }
+
+    /// Whether bytes from another server are lost. Once some were, the connection never recovers.
+    fn loses(&mut self, cx: &mut Context, stream: StreamId) -> bool {
+        let Some(ports) = self.process.as_mut().map(|process| &mut process.ports) else {
+            return false;
+        };
+        let sender = match ports.streams.get(&stream) {
+            Some(Attached::Learner { .. }) => cx.net.host(stream, End::Dialer),
+            Some(Attached::Leader { .. }) => cx.net.host(stream, End::Acceptor),
+            Some(Attached::Client { .. }) | None => return false,
+        };
+        if matches!(sender, Some(Host::Server(from)) if cx.loses(Port::Quorum, from, self.sid)) {
+            ports.broken.insert(stream);
+        }
+        ports.broken.contains(&stream)
     }
 
     fn fin(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
@@ -300,7 +320,7 @@ impl Server {
                     cx.checks.expiry.hears(self.sid, *session, now_ms);
                 }
             }
-            self.cover(cx, stream, Arrival::FromLearner(discriminant(&packet)));
+            self.cover(cx, stream, Arrival::Learner(discriminant(&packet)));
             self.run(cx, |peer, now, out| {
                 peer.handle(now, Input::LearnerPacket { link, packet }, out);
             })?;
@@ -323,7 +343,7 @@ impl Server {
             let input = match incoming {
                 None => return Ok(()),
                 Some(Incoming::Packet(packet)) => {
-                    self.cover(cx, stream, Arrival::FromLeader(discriminant(&packet)));
+                    self.cover(cx, stream, Arrival::Leader(discriminant(&packet)));
                     Input::LeaderPacket { link, packet }
                 }
                 Some(Incoming::Snapshot { zxid, database }) => {

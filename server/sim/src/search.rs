@@ -72,16 +72,16 @@ impl FromStr for Branch {
 /// What has arrived at a server.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) enum Arrival {
-    FromClient { is_write: bool },
-    FromLeader(Discriminant<Packet>),
-    FromLearner(Discriminant<Packet>),
+    Client { is_write: bool },
+    Leader(Discriminant<Packet>),
+    Learner(Discriminant<Packet>),
 }
 
 impl Arrival {
     pub(crate) fn from_client(frame: &ClientFrame) -> Self {
         let is_write =
             matches!(frame, ClientFrame::Request { request, .. } if request.op().is_write());
-        Self::FromClient { is_write }
+        Self::Client { is_write }
     }
 }
 

@@ -175,6 +175,10 @@ pub(crate) struct Parameters {
     pub scenarios: bool,
     /// Whether clients set ACLs, use containers, and watch for good.
     pub wide_workload: bool,
+    /// Whether clients write large values and many ephemerals at once.
+    pub heavy_workload: bool,
+    /// Bytes that may wait for a disk.
+    pub disk_backlog_bytes: u64,
     /// `initLimit` and `syncLimit`, ticks.
     pub limits: (u64, u64),
     /// Silence between servers; 0: no heartbeats.
@@ -256,6 +260,7 @@ impl Parameters {
             observers: 0,
             disk_faults: false,
             roll_over_at: u32::MAX,
+            disk_backlog_bytes: u64::MAX,
             ..self
         }
     }
@@ -276,6 +281,9 @@ impl Parameters {
             delay_us: (100, 3_000),
             disk_us: (200, 6_000),
             limits: (30, 100),
+            heavy_workload: false,
+            looks_after_reconnect: 0,
+            disk_backlog_bytes: u64::MAX,
             heartbeat_timeout_ms: zk_core::config::HEARTBEAT_TIMEOUT_MS,
             roll_over_at: u32::MAX,
             clock_rates: BTreeMap::new(),
@@ -303,6 +311,7 @@ impl Parameters {
         (drills, heartbeat_timeout_ms)
     }
 
+    #[expect(clippy::too_many_lines, reason = "one draw per parameter")]
     pub(crate) fn draw(config: &RunConfig, dice: &mut Dice) -> Self {
         let servers = config
             .servers
@@ -375,6 +384,10 @@ impl Parameters {
             without_transfer,
             scenarios: tells,
             wide_workload,
+            heavy_workload: links.percent(5),
+            disk_backlog_bytes: links
+                .pick(&[u64::MAX, u64::MAX, 2_000, 600_000])
+                .unwrap_or(u64::MAX),
             log_diffs,
             hold_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
             limits: (10, 5),

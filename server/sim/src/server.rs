@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use zk_core::config::ClientLimits;
 use zk_core::{
     AuthSettings, Configs, HistoryLimits, HoldSettings, NodeKinds, Now, Peer, PeerConfig,
     ReconfigSettings, SessionKinds,
@@ -16,8 +17,10 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use crate::context::Context;
+use crate::cost::turn_us;
 use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without};
 use crate::fs::SimFs;
+use crate::gray::Port;
 use crate::invariants::{CheckResult, Violation};
 use crate::net::Host;
 use crate::ports::Ports;
@@ -29,6 +32,9 @@ use crate::world::Event;
 /// The wall clock at the start of a run, ms since the Unix epoch.
 pub(crate) const WALL_START_MS: i64 = 1_800_000_000_000;
 
+/// The longest transaction. Every request fits, but not the list of ephemerals of a heavy client.
+const TXN_BYTES: u64 = 150_000;
+
 /// The process of a server.
 pub(crate) struct Process {
     pub peer: Peer,
@@ -36,6 +42,8 @@ pub(crate) struct Process {
     pub disk: DiskQueue,
     pub ports: Ports,
     pub snapshots: Snapshots,
+    /// Large reads that have not ended.
+    pub reads: VecDeque<Box<zk_core::LargeRead>>,
     bugs: zk_core::Bugs,
     /// When a tick is scheduled.
     tick_at: Option<Us>,
@@ -145,7 +153,11 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             time_max_ms: cx.params.hold_ms,
             ..HoldSettings::default()
         },
-        limits: zk_core::config::ClientLimits::default(),
+        limits: ClientLimits {
+            txn_bytes: TXN_BYTES,
+            disk_backlog_bytes: cx.params.disk_backlog_bytes,
+            ..ClientLimits::default()
+        },
         reconfig: ReconfigSettings {
             first_version: cx.params.first_version,
             ..ReconfigSettings::default()
@@ -240,6 +252,7 @@ impl Server {
             disk: DiskQueue::default(),
             ports: Ports::default(),
             snapshots: Snapshots::default(),
+            reads: VecDeque::new(),
             bugs,
             tick_at: None,
         }));
@@ -320,7 +333,9 @@ impl Server {
     ) -> Result<Option<Crash>, Violation> {
         match event {
             Event::MailArrive { from, message, .. } => {
-                if !cx.net.is_blocked(Host::Server(from), self.host()) && self.process.is_some() {
+                let is_lost = cx.net.is_blocked(Host::Server(from), self.host())
+                    || cx.loses(Port::Election, from, self.sid);
+                if !is_lost && self.process.is_some() {
                     self.mail(cx, from, message)?;
                 }
             }
@@ -337,6 +352,12 @@ impl Server {
                     cause: zk_core::ElectionCause::Transfer,
                 };
                 self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
+            }
+            Event::ReadEnd { .. } => {
+                if let Some(read) = self.process.as_mut().and_then(|p| p.reads.pop_front()) {
+                    let input = zk_core::Input::ReadDone(read.run());
+                    self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
+                }
             }
             Event::DiskEnd { .. } => return self.disk_end(cx),
             Event::SnapshotJob { job, .. } => return self.snapshot_job(cx, job),
@@ -398,6 +419,11 @@ impl Server {
         if cx.checks.durability.lost().contains(&sid) && !writes && process.is_in_sync(cx, sid) {
             cx.checks.durability.found_again(sid);
             cx.checks.replaced_disks.remove(&sid);
+        }
+        if let Some(us) = turn_us(&out)
+            && !std::mem::replace(&mut self.paused, true)
+        {
+            cx.q.after(us, Event::Resume { sid });
         }
         process.carry_out(cx, sid, incarnation, out)?;
         process.kick_disk(cx, sid, incarnation)?;

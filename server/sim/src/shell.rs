@@ -128,6 +128,11 @@ impl Process {
                     let version = configs.committed.version.to_le_bytes();
                     trace(cx, "configs", sid, &version, || format!("{configs:?}"));
                 }
+                Output::Read(read) => {
+                    self.reads.push_back(read);
+                    let us = cx.dice.any_scale(100, 50_000);
+                    cx.q.after(us, Event::ReadEnd { sid, incarnation });
+                }
                 Output::Discard(old) => drop(old),
                 Output::Event(event) => self.event(cx, sid, event)?,
             }
@@ -449,6 +454,9 @@ impl Process {
             | PeerEvent::EnsembleNamed { .. }
             | PeerEvent::ReconfigRefused { .. }
             | PeerEvent::LimitReached { .. }
+            | PeerEvent::RequestRefused { .. }
+            | PeerEvent::DiskTooSlow { .. }
+            | PeerEvent::StandsBack
             | PeerEvent::Audited(_)
             | PeerEvent::ReadOnly { .. }
             | PeerEvent::Formed

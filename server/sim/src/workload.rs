@@ -10,6 +10,7 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL, ReconfigRequest}
 use zk_wire::client::{MultiOp, Request};
 use zk_wire::{Acl, Id};
 
+use crate::queue::Us;
 use crate::seed::Dice;
 
 /// Plain nodes that are created, set and deleted all the time.
@@ -48,6 +49,8 @@ pub(crate) struct Workload {
     pub looks: u32,
     /// The share of the other requests that do, percent.
     pub look_percent: u64,
+    /// Until then some of its requests are large.
+    pub heavy_until: Us,
 }
 
 impl Workload {
@@ -56,6 +59,7 @@ impl Workload {
             wide,
             looks: 0,
             look_percent: 0,
+            heavy_until: 0,
             mode: Mode::Random,
             script: VecDeque::new(),
             roots: ["/w", "/w/q", "/w/m0", "/w/m1"]
@@ -84,6 +88,7 @@ impl Workload {
             wide: false,
             looks: 0,
             look_percent: 0,
+            heavy_until: 0,
         }
     }
 
@@ -117,6 +122,7 @@ impl Workload {
         client: u8,
         xid: i32,
         watched: usize,
+        now: Us,
     ) -> Option<Request> {
         match self.mode {
             Mode::Quiet | Mode::Idle => None,
@@ -133,6 +139,9 @@ impl Workload {
             }
             Mode::Random => Some(match self.roots.pop_front() {
                 Some(request) => request,
+                None if now < self.heavy_until && dice.percent(20) => {
+                    heavy(dice, client, xid, watched < WATCHES_MAX)
+                }
                 None if self.wide && dice.percent(25) => {
                     wide(dice, client, xid, watched < WATCHES_MAX)
                 }
@@ -153,17 +162,19 @@ impl Workload {
     }
 }
 
-fn create(path: &str, flags: i32, data: &str, op: CreateOp) -> Request {
-    Request::Create {
-        create: CreateRequest {
-            path: path.to_owned(),
-            data: Some(Bytes::copy_from_slice(data.as_bytes())),
-            acl: Some(vec![Acl::world(31)]),
-            flags,
-            ttl_ms: NO_TTL,
-        },
-        op,
+fn create_request(path: &str, flags: i32, data: &str) -> CreateRequest {
+    CreateRequest {
+        path: path.to_owned(),
+        data: Some(Bytes::copy_from_slice(data.as_bytes())),
+        acl: Some(vec![Acl::world(31)]),
+        flags,
+        ttl_ms: NO_TTL,
     }
+}
+
+fn create(path: &str, flags: i32, data: &str, op: CreateOp) -> Request {
+    let create = create_request(path, flags, data);
+    Request::Create { create, op }
 }
 
 /// The form of a create that only decides the reply.
@@ -231,6 +242,32 @@ fn random(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
             path: Some("/w".into()),
         },
         _ => Request::CloseSession,
+    }
+}
+
+/// Requests that the scheduler defers: a large value, many ephemerals with long names, and the listing of those.
+fn heavy(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
+    match dice.between(0, 9) {
+        0..=1 => Request::SetData {
+            path: format!("/w/k{}", dice.between(0, REGISTERS - 1)),
+            data: Some(format!("{client}-{xid}{}", " ".repeat(65_000)).into()),
+            version: -1,
+        },
+        2..=4 => {
+            let node = |n| MultiOp::Create {
+                create: create_request(
+                    &format!("/w/q/{client}-{xid}-{n}{}", "x".repeat(9_000)),
+                    1,
+                    "",
+                ),
+                op: CreateOp::Create,
+            };
+            Request::Multi((0..dice.between(5, 15)).map(node).collect())
+        }
+        _ => Request::GetChildren2 {
+            path: "/w/q".into(),
+            watch: may_watch && dice.percent(50),
+        },
     }
 }
 

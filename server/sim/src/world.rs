@@ -41,7 +41,7 @@ const CALM_US: Us = 1_500_000;
 /// election, and slack for detection.
 const REST_US: Us = 6_000_000;
 
-/// Bound of the last look at each server, us.
+/// Bound of the last look at each server, us, beside a round trip for each of its requests.
 const LOOK_US: Us = 5_000_000;
 
 /// Something that happens.
@@ -78,6 +78,8 @@ pub(crate) enum Event {
     Tick { sid: u8, incarnation: u64 },
     /// A server's disk is done with what it was doing.
     DiskEnd { sid: u8, incarnation: u64 },
+    /// A large read has run.
+    ReadEnd { sid: u8, incarnation: u64 },
     /// A snapshot beside the log is due.
     SnapshotJob { sid: u8, incarnation: u64, job: u64 },
     /// The next piece of a snapshot leaves for a learner.
@@ -182,6 +184,8 @@ impl World {
             masters: BTreeSet::new(),
             may_leave: BTreeSet::new(),
             slow_disks: BTreeMap::new(),
+            hung_disks: BTreeMap::new(),
+            port_loss: None,
             faults: true,
             blackout_armed: false,
             clone: None,
@@ -204,6 +208,7 @@ impl World {
                 let timeout = i32::try_from(cx.dice.any_scale(shortest, 1_600)).unwrap_or(400);
                 let mut workload = Workload::random(wide);
                 workload.look_percent = cx.params.look_percent;
+                workload.heavy_until = if cx.params.heavy_workload { Us::MAX } else { 0 };
                 (id, Client::new(id, timeout, workload, None))
             })
             .collect();
@@ -271,12 +276,6 @@ impl World {
         self.heal();
         while !self.cx.checks.liveness.recovered() {
             self.step()?;
-            let (servers, clients) = (&self.servers, &self.clients);
-            let now = self.cx.q.now();
-            self.cx
-                .checks
-                .liveness
-                .check(now, || picture(servers, clients))?;
         }
         let end = self.cx.q.now() + RECOVERY_MAX_US;
         while self.vacancy.is_some() {
@@ -318,8 +317,11 @@ impl World {
         self.cx.blackout_armed = false;
         for client in self.clients.values_mut() {
             (client.workload.looks, client.workload.look_percent) = (0, 0);
+            client.workload.heavy_until = 0;
         }
         self.cx.slow_disks.clear();
+        self.cx.hung_disks.clear();
+        self.cx.port_loss = None;
         self.cx.net.faults = LinkFaults::default();
         for ways in std::mem::take(&mut self.partitions) {
             self.unblock(&ways);
@@ -421,7 +423,8 @@ impl World {
                 .q
                 .after(1_000, Event::ClientWake { client, wake: 0 });
         }
-        let end = self.cx.q.now() + LOOK_US;
+        let round_trips_us = script.len() as u64 * 2 * self.cx.params.delay_us.1;
+        let end = self.cx.q.now() + LOOK_US + round_trips_us;
         let looking = |clients: &BTreeMap<u8, Client>| {
             clients.iter().any(|(id, c)| *id >= first && !c.idle())
         };
@@ -448,7 +451,11 @@ impl World {
             });
         };
         self.cx.checks.locks.now = self.cx.q.now();
-        self.cx.checks.failover.check(self.cx.q.now())?;
+        let (now, checks) = (self.cx.q.now(), &self.cx.checks);
+        checks.failover.check(now)?;
+        checks
+            .liveness
+            .check(now, || picture(&self.servers, &self.clients))?;
         match event {
             Event::Arrive { stream, to, piece } => self.arrive(stream, to, Some(piece)),
             Event::Release { stream, to } => self.arrive(stream, to, None),
@@ -555,6 +562,7 @@ impl World {
             }
             | Event::Tick { sid, incarnation }
             | Event::DiskEnd { sid, incarnation }
+            | Event::ReadEnd { sid, incarnation }
             | Event::SnapshotJob {
                 sid, incarnation, ..
             }

@@ -59,6 +59,7 @@ pub use recovery::Recovered;
 pub use snapshot::writer::file as snapshot_file;
 pub use storage::{LogPart, Storage, TxnIter};
 pub use truncate::TruncOutcome;
+pub use txnlog::format::BODY_LEN_MAX as TXN_LEN_MAX;
 pub use txnlog::recover::TornTail;
 pub use zk_wire::recovery::RecoverySink;
 

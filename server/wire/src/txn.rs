@@ -174,6 +174,14 @@ impl TxnBody {
         path.len() + data.as_ref().map_or(0, Bytes::len)
     }
 
+    /// Bytes of the record. It is encoded to find out.
+    #[must_use]
+    pub fn encoded_len(&self) -> usize {
+        let mut w = Writer::with_capacity(128 + self.content_len());
+        self.encode(&mut w);
+        w.len()
+    }
+
     /// The type number of the header.
     #[must_use]
     pub fn kind(&self) -> i32 {

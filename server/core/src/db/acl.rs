@@ -13,6 +13,20 @@ use super::paged::{Begin, PagedMap};
 /// A list, or `None`: open to everyone without an entry in the table.
 pub type AclList = Option<Arc<[Acl]>>;
 
+/// The comparisons that check one identity against a list. A long name counts as several, and so does an address,
+/// which is parsed each time.
+pub(crate) fn acl_weight(list: &[Acl]) -> u64 {
+    let weight = |Acl { id, .. }: &Acl| {
+        let least = if id.scheme.as_deref() == Some("ip") {
+            10
+        } else {
+            1
+        };
+        least + id.id.as_ref().map_or(0, |name| name.len() / 256)
+    };
+    list.iter().map(weight).sum::<usize>() as u64
+}
+
 /// Lists by number and numbers by list.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclTable {
@@ -22,6 +36,8 @@ pub(super) struct AclTable {
     /// How many nodes use each number.
     uses: PagedMap,
     last_id: i64,
+    /// Invariant: no list in the table has a greater [`acl_weight`]. It never decreases.
+    weight_max: u64,
 }
 
 impl AclTable {
@@ -62,6 +78,7 @@ impl AclTable {
 
     /// Takes over a row of a snapshot.
     pub(super) fn load(&mut self, id: i64, list: Arc<[Acl]>) {
+        self.weight_max = self.weight_max.max(acl_weight(&list));
         Arc::make_mut(&mut self.by_id).insert(id, Arc::clone(&list));
         Arc::make_mut(&mut self.by_list).insert(list, id);
         self.last_id = self.last_id.max(id);
@@ -114,6 +131,11 @@ impl AclTable {
     /// The same, borrowed.
     pub(super) fn in_place(&self, id: i64) -> Option<&[Acl]> {
         self.by_id.get(&id).map(Arc::as_ref)
+    }
+
+    /// An upper bound of the [`acl_weight`] of every list.
+    pub(super) fn weight_max(&self) -> u64 {
+        self.weight_max
     }
 
     /// Number of rows.

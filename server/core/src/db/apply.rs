@@ -6,13 +6,16 @@
 
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
-use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody};
+use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, TxnHeader};
 use zk_wire::{Acl, SessionId, Stat, StatPersisted, Zxid};
 
 use super::acl::AclList;
 use super::node::{Head, client_stat, container_owner, owner_session, ttl_owner};
 use super::path::parent_of;
-use super::{Database, node_digest};
+use super::{Database, node_digest, restated_digest};
+
+/// Ephemerals that are deleted at a time when a closeSession does not list them.
+const SLICE_LEN: usize = 1024;
 
 /// A change of one node that watches may be interested in, in the order of the transaction.
 ///
@@ -96,16 +99,21 @@ struct Ctx {
     time_ms: i64,
 }
 
+impl Ctx {
+    fn of(header: &TxnHeader) -> Self {
+        Self {
+            session: header.session,
+            zxid: header.zxid.to_wire(),
+            time_ms: header.time_ms,
+        }
+    }
+}
+
 impl Database {
     /// Applies one transaction and collects what changed.
     pub fn apply(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> TxnOutcome {
         let header = &txn.header;
-        let zxid = header.zxid.to_wire();
-        let ctx = Ctx {
-            session: header.session,
-            zxid,
-            time_ms: header.time_ms,
-        };
+        let ctx = Ctx::of(header);
         let outcome = match &txn.body {
             TxnBody::CreateSession { timeout_ms } => {
                 self.owners.begin(ctx.session, *timeout_ms);
@@ -166,10 +174,10 @@ impl Database {
     /// Changes what is kept of a node beside its data, and keeps the digest right.
     fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
         let digest = &mut self.digest;
-        self.tree.edit(path, |head, data| {
-            let before = head.digest;
+        self.tree.edit(path, |head| {
+            let (before, stat) = (head.digest, head.stat);
             edit(head);
-            head.digest = node_digest(path, data, &head.stat);
+            head.digest = restated_digest(path, before, &stat, &head.stat);
             *digest = exchanged(*digest, before, head.digest);
         });
     }
@@ -258,7 +266,7 @@ impl Database {
         };
         let Some(head) = self.add(&c.path, c.data.as_deref(), acl_id, stat) else {
             let mut before = acl_id;
-            self.tree.edit(&c.path, |head, _| {
+            self.tree.edit(&c.path, |head| {
                 before = std::mem::replace(&mut head.acl_id, acl_id);
             });
             self.acls.release(before);
@@ -373,11 +381,25 @@ impl Database {
         for path in listed.unwrap_or_default() {
             self.delete(ctx, path, changes);
         }
-        let left: Vec<String> = self.owners.owned_by(ctx.session).collect();
-        for path in left {
+        while self.delete_slice(ctx, changes) {}
+        TxnOutcome::SessionClosed
+    }
+
+    /// Applies a part of a closeSession that lists no ephemerals or very many, so that its changes need not be in memory at once. False
+    /// when only [`Database::apply`] is left to do.
+    pub(crate) fn apply_slice(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
+        matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * SLICE_LEN).contains(&paths.len())))
+            && self.delete_slice(Ctx::of(&txn.header), changes)
+    }
+
+    /// Deletes some ephemerals of the session; false if none was deleted.
+    fn delete_slice(&mut self, ctx: Ctx, changes: &mut Vec<Change>) -> bool {
+        let paths: Vec<String> = self.owners.owned_by(ctx.session).take(SLICE_LEN).collect();
+        let before = changes.len();
+        for path in paths {
             self.delete(ctx, &path, changes);
         }
-        TxnOutcome::SessionClosed
+        changes.len() > before
     }
 
     /// Declares the state to be that of `zxid`, as a snapshot's name or a SNAP packet says.

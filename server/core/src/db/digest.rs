@@ -8,9 +8,32 @@ const JOINED_MAX: usize = 384;
 
 /// CRC-32 of one node; 0 for the nodes below `/zookeeper`, which servers change on their own.
 pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
-    if path.starts_with("/zookeeper/") {
+    if is_left_out(path) {
         return 0;
     }
+    let path = if path == "/" { b"" } else { path.as_bytes() };
+    crc_of([path, data.unwrap_or_default(), &fields_of(stat)])
+}
+
+/// The digest of a node whose stat changes from `before` to `after`, in a time that does not depend on its data. A CRC is
+/// affine, and the stat is the last input: the digests differ by as much as the CRCs of the two stats alone.
+pub(crate) fn restated_digest(
+    path: &str,
+    digest: u32,
+    before: &StatPersisted,
+    after: &StatPersisted,
+) -> u32 {
+    if is_left_out(path) {
+        return 0;
+    }
+    digest ^ crc32fast::hash(&fields_of(before)) ^ crc32fast::hash(&fields_of(after))
+}
+
+fn is_left_out(path: &str) -> bool {
+    path.starts_with("/zookeeper/")
+}
+
+fn fields_of(stat: &StatPersisted) -> [u8; StatPersisted::LEN] {
     let mut fields = [0_u8; StatPersisted::LEN];
     let (longs, rest) = fields.split_at_mut(5 * size_of::<i64>());
     let (ints, owner) = rest.split_at_mut(3 * size_of::<i32>());
@@ -23,8 +46,7 @@ pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted)
         to.copy_from_slice(&from.to_be_bytes());
     }
     owner.copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
-    let path = if path == "/" { b"" } else { path.as_bytes() };
-    crc_of([path, data.unwrap_or_default(), &fields])
+    fields
 }
 
 /// CRC-32 of the parts, one behind the other. The library uses the processor's instruction only from 128 bytes on,
@@ -58,6 +80,21 @@ mod tests {
         for len in 0..2 * JOINED_MAX {
             let parts: [&[u8]; 3] = [b"/path", &vec![7; len], b"stat"];
             assert_eq!(crc_of(parts), crc32fast::hash(&parts.concat()), "{len}");
+        }
+    }
+
+    #[test]
+    fn a_restated_digest_equals_a_recomputed_one() {
+        let stat = |n: i32| StatPersisted {
+            pzxid: i64::from(n) << 20,
+            cversion: n,
+            aversion: -n,
+            ..StatPersisted::default()
+        };
+        for (path, len) in [("", 0), ("/a", 7), ("/a", 9_000), ("/zookeeper/a", 7)] {
+            let digest = |n| node_digest(path, Some(&vec![7; len]), &stat(n));
+            let restated = restated_digest(path, digest(3), &stat(3), &stat(77));
+            assert_eq!(restated, digest(77), "{path}, {len} bytes");
         }
     }
 

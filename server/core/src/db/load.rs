@@ -84,7 +84,7 @@ impl Database {
     pub(super) fn insert(&mut self, path: &str, acl: &AclList, stat: StatPersisted) {
         let acl_id = self.acls.take(acl.as_deref());
         if let Some((parent, _)) = parent_of(path) {
-            self.tree.edit(parent, |head, _| head.children += 1);
+            self.tree.edit(parent, |head| head.children += 1);
         }
         self.add(path, Some(b""), acl_id, stat);
     }

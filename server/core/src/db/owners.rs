@@ -84,6 +84,12 @@ impl Owners {
             .map(|entry| entry.text_from(ID_LEN))
     }
 
+    /// The lengths of those paths.
+    pub(super) fn path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
+        let entries = self.owned.iter_prefix(id_key(session));
+        entries.map(|entry| entry.key_len() - ID_LEN)
+    }
+
     /// All ephemerals with their owners.
     pub(super) fn owned(&self) -> impl Iterator<Item = (SessionId, String)> {
         self.owned

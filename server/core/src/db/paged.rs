@@ -1,8 +1,8 @@
-//! An ordered map from bytes to bytes whose copies cost nothing.
+//! A copy-on-write B+ tree with prefix-compressed keys. Cloning is O(1); a write copies the pages on its path, once. So a
+//! clone is a snapshot, which another thread may read for as long as it likes.
 //!
-//! Entries lie in pages, and pages are shared between copies: a copy is one more pointer to the root, and a
-//! change to either copies the pages on its way, once. So a copy is a picture of one moment, which another
-//! thread may read for as long as it likes.
+//! Pages split by size, but an inner page only once it has [`SPLIT_MIN`] children. The height is therefore logarithmic
+//! in the number of insertions, however long the keys are and in whichever order they come.
 
 mod fill;
 mod iter;
@@ -20,6 +20,9 @@ use page::Page;
 
 /// Pages below one inner page at most: all pointers to them are copied with it.
 const FAN_OUT: usize = 128;
+
+/// An inner page with fewer children is not split, however long its separator keys are.
+const SPLIT_MIN: usize = 8;
 
 /// The map.
 #[derive(Clone, Default)]
@@ -295,6 +298,11 @@ fn split(page: &mut Page, added: bool) -> Option<Rest> {
 }
 
 impl Inner {
+    /// Whether the separator keys take too many bytes, and there are enough of them for a split.
+    fn is_overfull(&self) -> bool {
+        self.parts.len() >= SPLIT_MIN && self.bounds.is_overfull(true)
+    }
+
     /// In which part a key is, if it is there.
     fn place(&self, key: &[u8]) -> usize {
         match self.bounds.search(key) {
@@ -311,10 +319,10 @@ impl Inner {
         }
         self.bounds.insert(at, &bound, &[], None);
         self.parts.insert(at + 1, part);
-        if self.parts.len() <= FAN_OUT && !self.bounds.is_overfull(true) {
+        if self.parts.len() <= FAN_OUT && !self.is_overfull() {
             return None;
         }
-        let middle = self.bounds.middle();
+        let middle = self.bounds.run_end().unwrap_or(self.bounds.len() / 2);
         let mut bound = Vec::new();
         self.bounds.entry(middle)?.key_into(&mut bound);
         let later = Self {

@@ -17,6 +17,9 @@ const USAGE: &str = "zookeeper_stats";
 const COUNT: &str = "count";
 const BYTES: &str = "bytes";
 
+/// Longer text is no list of figures. Each write under a quota parses it, and real ones have about 130 bytes at most.
+const TEXT_LEN_MAX: usize = 512;
+
 /// Whether this is a node in which the servers count what a subtree uses.
 pub(super) fn is_usage(path: &str) -> bool {
     path.starts_with(QUOTAS) && path.rsplit('/').next() == Some(USAGE)
@@ -29,7 +32,7 @@ pub(crate) struct Figures(BTreeMap<String, i64>);
 impl Figures {
     /// Reads the text; `None` when it is not of this form, null data included.
     pub(crate) fn parse(data: Option<&[u8]>) -> Option<Self> {
-        let text = String::from_utf8_lossy(data?);
+        let text = String::from_utf8_lossy(data.filter(|data| data.len() <= TEXT_LEN_MAX)?);
         let mut figures = BTreeMap::new();
         // Several separators in a row count as one, those at the end as none.
         let text = text.trim_end_matches([',', ';']);
@@ -138,6 +141,12 @@ impl QuotaPaths {
 fn limited_by(parent_path: &str) -> Option<&str> {
     let rest = parent_path.strip_prefix(QUOTAS)?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
+}
+
+/// The subtree that the creation of `path` counts anew, if `path` is a usage node.
+pub(crate) fn recounted_by(path: &str) -> Option<&str> {
+    let (parent_path, name) = parent_of(path)?;
+    limited_by(parent_path).filter(|_| name == USAGE)
 }
 
 impl Database {

@@ -56,7 +56,7 @@ impl Database {
             {
                 only.acls.release(acl_id);
             } else if let Some((parent, _)) = parent_of(&path) {
-                only.tree.edit(parent, |head, _| head.children += 1);
+                only.tree.edit(parent, |head| head.children += 1);
             }
         }
         only.last_applied = self.last_applied;

@@ -3,8 +3,8 @@
 //! So one search finds a node however deep it is, the children of a node lie side by side, a walk from the root
 //! down meets parents first, and a copy of the tree costs nothing.
 
-use super::node::{Data, Encoded, Head, Node};
-use super::paged::{Begin, Filling, Iter, PagedMap};
+use super::node::{Encoded, Head, Node};
+use super::paged::{Begin, Entry, Filling, Iter, PagedMap};
 
 /// More siblings than this are counted by a search for the last one.
 const COUNTED_ONE_BY_ONE: u32 = 32;
@@ -111,15 +111,14 @@ impl Tree {
             .is_some_and(|map| map.insert(key.as_bytes(), &value, attached))
     }
 
-    /// Changes what is kept of a node beside its data, which `edit` gets to see.
-    pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head, Option<&[u8]>)) {
+    /// Changes what is kept of a node beside its data.
+    pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
         let Some((map, key)) = self.map_of(path) else {
             return;
         };
         map.update(key, |entry| {
             let (Node { mut head, data }, old_len) = Node::decode(&entry);
-            let data = data.map(Data::bytes);
-            edit(&mut head, data);
+            edit(&mut head);
             let new = head.encode(data.is_some());
             Some(Begin { old_len, new })
         });
@@ -208,11 +207,23 @@ impl Tree {
 
     /// Names of the children of a node, in byte order.
     pub(super) fn children(&self, path: &str) -> impl Iterator<Item = String> {
+        self.child_entries(path)
+            .map(|(entry, at)| entry.text_from(at))
+    }
+
+    /// The lengths of those names.
+    pub(super) fn child_name_lens(&self, path: &str) -> impl Iterator<Item = usize> {
+        self.child_entries(path)
+            .map(|(entry, at)| entry.key_len() - at)
+    }
+
+    /// The entries of the children, each with the offset of the name in its key.
+    fn child_entries(&self, path: &str) -> impl Iterator<Item = (Entry<'_>, usize)> {
         let below = place(path).and_then(|(level, key)| {
             let prefix = format!("{key}/");
             let len = prefix.len();
             let entries = self.levels.get(level + 1)?.iter_prefix(prefix);
-            Some(entries.map(move |entry| entry.text_from(len)))
+            Some(entries.map(move |entry| (entry, len)))
         });
         below.into_iter().flatten()
     }

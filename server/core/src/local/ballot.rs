@@ -9,6 +9,9 @@ use crate::election::Vote;
 use crate::status::ElectionCause;
 use crate::time::Mono;
 
+/// A backoff grows to 16 times its base.
+const BACKOFF_DOUBLINGS_MAX: u32 = 4;
+
 /// Who is to lead next, as the last leader left it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Next {
@@ -48,6 +51,26 @@ pub(crate) struct Ballot {
     pub(crate) cause: ElectionCause,
     /// True if this observer connects to the leader itself next time, because no observer master could serve it.
     pub(crate) bypass_masters: bool,
+    /// The roles that have ended without serving since this server last served.
+    pub(crate) failed_attempts: u32,
+    pub(crate) standing_back: Option<StandingBack>,
+}
+
+/// A server that has failed to lead has no vote for a while. It may have the best history, and win every election although
+/// nobody can reach its quorum port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StandingBack {
+    /// No other voter has begun to vote yet.
+    Waiting,
+    /// The others may elect a leader until then. Afterwards they may need this server's vote.
+    Until(Mono),
+}
+
+impl Ballot {
+    /// `base_ms`, doubled for each failed attempt.
+    pub(crate) fn backoff_ms(&self, base_ms: u64) -> u64 {
+        base_ms << self.failed_attempts.min(BACKOFF_DOUBLINGS_MAX)
+    }
 }
 
 impl Default for Ballot {
@@ -62,6 +85,8 @@ impl Default for Ballot {
             designated: None,
             cause: ElectionCause::Start,
             bypass_masters: false,
+            failed_attempts: 0,
+            standing_back: None,
         }
     }
 }

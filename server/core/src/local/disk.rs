@@ -5,6 +5,10 @@ use std::collections::VecDeque;
 use zk_wire::{Epoch, Zxid};
 
 use crate::io::{DiskOp, DiskSeq, LinkId, Output, Outputs};
+use crate::time::Mono;
+
+/// Memory of a transaction that waits for the disk, beside its bytes.
+const APPEND_OVERHEAD: u64 = 256;
 
 /// What to do once an operation, and so all before it, is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +48,12 @@ pub(crate) struct Disk {
     done: u64,
     /// What waits, with the role that it is for: what a past role wanted to say is not said.
     waiting: VecDeque<(u64, u64, After)>,
+    /// The appends that are not durable: number, zxid and memory.
+    appends: VecDeque<(u64, Zxid, u64)>,
+    /// Invariant: the sum of that memory.
+    backlog_bytes: u64,
+    /// Since when the disk has had work and completed none. Invariant: `None` exactly while it is idle.
+    busy_since: Option<Mono>,
 }
 
 impl Disk {
@@ -52,9 +62,16 @@ impl Disk {
         &mut self,
         op: DiskOp,
         after: Option<(u64, After)>,
+        now: Mono,
         out: &mut Outputs,
     ) -> DiskSeq {
         self.issued += 1;
+        self.busy_since.get_or_insert(now);
+        if let DiskOp::Append { zxid, raw } = &op {
+            let bytes = raw.len() as u64 + APPEND_OVERHEAD;
+            self.appends.push_back((self.issued, *zxid, bytes));
+            self.backlog_bytes += bytes;
+        }
         if let Some((role, after)) = after {
             self.waiting.push_back((self.issued, role, after));
         }
@@ -64,8 +81,12 @@ impl Disk {
     }
 
     /// Everything up to `through` is durable; gives what the present role waited for.
-    pub(crate) fn done(&mut self, through: DiskSeq, role: u64) -> Vec<After> {
+    pub(crate) fn done(&mut self, through: DiskSeq, role: u64, now: Mono) -> Vec<After> {
         self.done = self.done.max(through.0);
+        self.busy_since = (!self.is_idle()).then_some(now);
+        while let Some((.., bytes)) = self.appends.pop_front_if(|(seq, ..)| *seq <= through.0) {
+            self.backlog_bytes -= bytes;
+        }
         let mut due = Vec::new();
         while let Some((seq, for_role, after)) = self.waiting.front().copied()
             && seq <= self.done
@@ -76,6 +97,21 @@ impl Disk {
             }
         }
         due
+    }
+
+    /// The memory of the transactions that are not durable.
+    pub(crate) fn backlog_bytes(&self) -> u64 {
+        self.backlog_bytes
+    }
+
+    /// The oldest transaction that is not durable.
+    pub(crate) fn oldest_append(&self) -> Option<Zxid> {
+        self.appends.front().map(|(_, zxid, _)| *zxid)
+    }
+
+    /// Since when the disk has had work and completed none.
+    pub(crate) fn busy_since(&self) -> Option<Mono> {
+        self.busy_since
     }
 
     pub(crate) fn issued(&self) -> DiskSeq {

@@ -12,6 +12,7 @@ use zk_wire::{SessionId, Xid};
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::request::clients::{NewClient, Returning, Submission};
+use crate::request::cost::{CHANGE, INPUT_BUDGET};
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -45,7 +46,10 @@ impl Peer {
         let timeout_ms = wanted.min(local.cfg.session_timeout_max_ms);
         match request.session {
             None => self.new_session(conn, who, request.read_only, timeout_ms, now, out),
-            Some(session) => self.old_session(conn, who, request, session, timeout_ms, now, out),
+            Some(session) => {
+                self.old_session(conn, who, request, session, timeout_ms, now, out);
+                Ok(())
+            }
         }
     }
 
@@ -117,13 +121,13 @@ impl Peer {
         timeout_ms: i32,
         now: Now,
         out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
+    ) {
         let local = &mut self.local;
         let read_only = local.clients.is_read_only();
         if read_only && !local.may_read_alone(session) {
             let why = "a session with ephemeral nodes cannot continue on a read-only server";
             out.push(Output::CloseClient { conn, why });
-            return Ok(());
+            return;
         }
         // Checked before anything else: a wrong password must not cost the owner its connection.
         if request.password != session_password(session).as_slice() {
@@ -133,7 +137,7 @@ impl Peer {
                 conn,
                 why: "wrong session password",
             });
-            return Ok(());
+            return;
         }
         local
             .clients
@@ -153,18 +157,19 @@ impl Peer {
         match &mut self.role {
             Role::Learner(learner) if !here && !read_only => {
                 learner.reopen_session(returning, local, out);
-                Ok(())
             }
-            Role::Leading(leading) if !here => leading.reopen_session(returning, local, now, out),
+            Role::Leading(leading) if !here => {
+                leading.reopen_session(returning, local, now, out);
+            }
             // Only this server knows it, but what its last connection asked may be under way.
             Role::Learner(learner) if here && !read_only => {
                 learner.return_local(returning, local, out);
-                Ok(())
             }
-            Role::Leading(leading) => leading.return_local(returning, local, now, out),
+            Role::Leading(leading) => {
+                leading.return_local(returning, local, now, out);
+            }
             Role::Draining | Role::Looking(_) | Role::Learner(_) => {
                 local.settle_session(conn, here, out);
-                Ok(())
             }
         }
     }
@@ -207,11 +212,48 @@ impl Peer {
         let Some(frame) = self.local.clients.hold(conn, frame, out) else {
             return Ok(());
         };
+        let local = &mut self.local;
+        match local.clients.defer(&local.db, conn, frame) {
+            Some(frame) => self.execute((conn, session), frame, 0, now, out),
+            None => Ok(()),
+        }
+    }
+
+    /// Executes deferred requests, within the budget of one input.
+    pub(super) fn run_deferred(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
+        let mut spent = 0;
+        while spent < INPUT_BUDGET
+            && let Some((conn, frame, cost)) = self.local.clients.next_deferred(&self.local.db)
+        {
+            spent += cost + CHANGE;
+            if let Some((session, timeout_ms)) = self.local.clients.session_of(conn)
+                && self.touch(session, timeout_ms, now)
+            {
+                self.execute((conn, session), frame, cost, now, out)?;
+            }
+            self.local.clients.executed(&self.local.db, conn);
+        }
+        Ok(())
+    }
+
+    /// Executes a frame whose turn has come. `cost` is 0 unless it was deferred.
+    fn execute(
+        &mut self,
+        (conn, session): (ConnId, SessionId),
+        frame: ClientFrame,
+        cost: u64,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
         if let Some((xid, code)) = self.refusal(session, &frame) {
             let local = &mut self.local;
             local.clients.refuse(&local.db, conn, xid, code, out);
             return Ok(());
         }
+        let local = &mut self.local;
+        let Some(frame) = local.clients.offload(&local.db, conn, frame, cost, out) else {
+            return Ok(());
+        };
         let mut instead = None;
         if self.local.local_sessions.contains(session) {
             if is_close(&frame) {
@@ -336,6 +378,7 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
+        self.local.clients.submitted(&self.local.db, &submission);
         match &mut self.role {
             Role::Leading(leading) => leading.submit(submission, &mut self.local, now, out),
             Role::Learner(learner) => {

@@ -7,14 +7,20 @@ use zk_wire::{Round, Sid};
 use crate::election::{Looking, Outcome, Vote};
 use crate::io::{Output, Outputs};
 use crate::status::{ElectionCause, ElectionStatus, PeerEvent, Phase};
-use crate::time::Now;
+use crate::time::{Mono, Now};
 use crate::zab::leader::Leading;
 use crate::zab::learner::Learner;
 
 use super::Peer;
 use super::role::Role;
 use crate::local::Local;
-use crate::local::ballot::Next;
+use crate::local::ballot::{Next, StandingBack};
+
+/// How long the others may vote without a server that has failed to lead, ms, before any backoff.
+const STAND_BACK_MS: u64 = 500;
+
+/// The longest such time, ms. It delays an election that needs this server's vote.
+const STAND_BACK_MAX_MS: u64 = 1_000;
 
 impl Peer {
     /// Looks for a leader as soon as everything that was logged is durable.
@@ -47,7 +53,12 @@ impl Peer {
             return;
         }
         let local = &mut self.local;
-        let vote = successor.map_or_else(|| local.own_vote(), |to| local.transfer_vote(to));
+        let stands_back = local.ballot.standing_back.is_some();
+        let vote = match successor {
+            _ if stands_back => Vote::NOBODY,
+            Some(to) => local.transfer_vote(to),
+            None => local.own_vote(),
+        };
         let mut looking = Looking::new(
             local.cfg.sid,
             vote,
@@ -62,7 +73,7 @@ impl Peer {
         // Who joins may have a vote already in a config that it has not heard of.
         let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
             || local.cfg.joining == Some(MemberRole::Participant);
-        if !local.has_vote() && may_be_asked {
+        if !local.has_vote() && may_be_asked || stands_back {
             looking.without_vote();
         }
         local.ballot.round = looking.round();
@@ -74,6 +85,23 @@ impl Peer {
             if matches!(self.role, Role::Looking(_)) {
                 self.notification(from, &notification, now, out);
             }
+        }
+    }
+
+    /// When this server votes again, if it stands back and the others have begun to vote.
+    pub(super) fn stands_back_until(&self) -> Option<Mono> {
+        match (&self.role, self.local.ballot.standing_back) {
+            (Role::Looking(_), Some(StandingBack::Until(at))) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Begins a new round with this server's vote, if the others have not elected a leader without it.
+    pub(super) fn vote_again_if_due(&mut self, now: Now, out: &mut Outputs) {
+        if self.stands_back_until().is_some_and(|at| at <= now.mono) {
+            self.local.ballot.standing_back = None;
+            self.role = Role::Draining;
+            self.look_when_drained(now, out);
         }
     }
 
@@ -150,6 +178,7 @@ impl Peer {
         self.local.stop_read_only(out);
         let local = &mut self.local;
         local.role_no += 1;
+        local.ballot.standing_back = None;
         local.ballot.vote = outcome.vote;
         local.ballot.round = outcome.round;
         let leader = Some(outcome.leader);
@@ -174,11 +203,27 @@ impl Peer {
         out: &mut Outputs,
     ) {
         self.local.ballot.heard.insert(from, now.mono);
+        let is_looking = n.state == ServerState::Looking;
+        // The end of its quorum connection may not arrive.
+        if let Role::Learner(learner) = &self.role
+            && (learner.leader, learner.phase()) == (from, Phase::Discovery)
+            && is_looking
+            && n.round > self.local.ballot.round
+        {
+            self.end_role("the elected server has given up leading", true, now, out);
+        }
         if self.adopt(n, now, out) {
             return;
         }
         let state = self.state();
-        let is_looking = n.state == ServerState::Looking;
+        let ballot = &mut self.local.ballot;
+        if ballot.standing_back == Some(StandingBack::Waiting)
+            && is_looking
+            && self.local.ensemble.is_voter(from)
+        {
+            let ms = ballot.backoff_ms(STAND_BACK_MS).min(STAND_BACK_MAX_MS);
+            ballot.standing_back = Some(StandingBack::Until(now.mono.plus(ms)));
+        }
         let local = &self.local;
         let answer = |vote: Vote, round, out: &mut Outputs| {
             let notification = vote.notify(state, round, local.ensemble.text());

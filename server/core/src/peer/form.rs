@@ -24,7 +24,10 @@ impl Peer {
             return;
         }
         if self.local.forming.is_none() {
-            let seq = self.local.disk.submit(DiskOp::Initialize, None, out);
+            let seq = self
+                .local
+                .disk
+                .submit(DiskOp::Initialize, None, self.local.awake.now(), out);
             self.local.forming = Some(seq);
         }
     }

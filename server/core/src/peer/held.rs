@@ -58,7 +58,8 @@ impl Peer {
                     Ok(())
                 }
                 (Resume::Revalidate, Role::Leading(leading)) => {
-                    leading.reopen_session(returning, &mut self.local, now, out)
+                    leading.reopen_session(returning, &mut self.local, now, out);
+                    Ok(())
                 }
                 (Resume::Revalidate, Role::Draining | Role::Looking(_)) => Ok(()),
             };

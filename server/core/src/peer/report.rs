@@ -52,6 +52,8 @@ impl Peer {
             outstanding: local.clients.outstanding(),
             proposals_outstanding: leading.map_or(0, |l| l.proposals_outstanding()),
             pending_syncs: leading.map_or(0, |l| l.pending_syncs()),
+            disk_busy_since: local.disk.busy_since(),
+            disk_backlog_bytes: local.disk.backlog_bytes(),
             txns_since_snapshot: local.snapshots.txns(),
             txns_in_memory: local.history.len(),
             learners: match &self.role {

@@ -4,6 +4,8 @@
 
 mod names;
 
+use std::collections::BTreeSet;
+
 use zk_wire::client::ErrorCode;
 use zk_wire::{Acl, Id};
 
@@ -103,7 +105,7 @@ pub(crate) fn fix_up(
 }
 
 /// Identities of enabled schemes that prove something.
-fn authenticated<'a>(
+pub(super) fn authenticated<'a>(
     identities: &'a [Id],
     settings: &'a AuthSettings,
 ) -> impl Iterator<Item = &'a Id> {
@@ -117,28 +119,24 @@ fn authenticated<'a>(
 /// The first of each set of equal entries. Apache's comparison of two entries falls over a null
 /// scheme or name of the later one, once all before it is equal.
 fn without_duplicates(acl: &[Acl]) -> Result<Vec<&Acl>, ErrorCode> {
-    let mut unique: Vec<&Acl> = Vec::new();
+    if let [only] = acl {
+        return Ok(vec![only]);
+    }
+    let (mut unique, mut seen) = (Vec::new(), BTreeSet::new());
     for entry in acl {
-        let mut seen = false;
-        for kept in &unique {
-            if entry.perms != kept.perms {
-                continue;
-            }
-            let scheme = entry
-                .id
-                .scheme
-                .as_ref()
-                .ok_or(ErrorCode::MarshallingError)?;
-            if Some(scheme) != kept.id.scheme.as_ref() {
-                continue;
-            }
-            let name = entry.id.id.as_ref().ok_or(ErrorCode::MarshallingError)?;
-            if Some(name) == kept.id.id.as_ref() {
-                seen = true;
-                break;
-            }
+        let (perms, scheme, name) = (
+            entry.perms,
+            entry.id.scheme.as_deref(),
+            entry.id.id.as_deref(),
+        );
+        let next = seen.range((perms, scheme, None)..).next();
+        let compares_null = next.is_some_and(|(kept_perms, kept_scheme, _)| {
+            *kept_perms == perms && (scheme.is_none() || name.is_none() && *kept_scheme == scheme)
+        });
+        if compares_null {
+            return Err(ErrorCode::MarshallingError);
         }
-        if !seen {
+        if seen.insert((perms, scheme, name)) {
             unique.push(entry);
         }
     }

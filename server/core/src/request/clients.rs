@@ -10,8 +10,10 @@ mod audit;
 mod backlog;
 mod conn;
 mod credentials;
+mod fairness;
 mod hold;
 mod intake;
+mod large_read;
 mod lease;
 mod limits;
 mod mistakes;
@@ -29,6 +31,8 @@ use audit::Auditor;
 use backlog::{Backlog, Totals};
 use conn::{Conn, Waiting};
 pub(crate) use conn::{Submission, Submitted};
+pub(crate) use fairness::WINDOW_EXPENSIVE;
+use fairness::{Deferred, Scheduler};
 pub(crate) use hold::{Released, Resume, ResumeGuarantees};
 use lease::{FrameKind, Renewals};
 
@@ -82,6 +86,11 @@ pub(crate) struct Clients {
     limits: ClientLimits,
     /// Bytes of the answers to reads that the present input gave.
     turn_bytes: u64,
+    /// The cost of the notifications of the transaction that is being applied.
+    notified_cost: u64,
+    scheduler: Scheduler,
+    /// Large reads that the shell has not answered, also those of closed connections.
+    large_reads: usize,
     auditor: Auditor,
     /// Whether this server serves without a quorum.
     read_only: bool,
@@ -90,7 +99,7 @@ pub(crate) struct Clients {
     held: Totals,
     /// Connections with a settled session.
     open: u64,
-    /// What waits in the queues of all connections.
+    /// Queued and deferred requests of all connections.
     waiting: u64,
     /// When the first suspended connection closes.
     hold_until: Option<Mono>,
@@ -113,6 +122,9 @@ impl Clients {
             watches: WatchTable::default(),
             limits: config.limits,
             turn_bytes: 0,
+            notified_cost: 0,
+            scheduler: Scheduler::default(),
+            large_reads: 0,
             auditor: Auditor {
                 on: config.audit,
                 settings: Arc::clone(&settings),
@@ -184,7 +196,7 @@ impl Clients {
         let waiting = || {
             self.conns
                 .values()
-                .map(|c| c.queue.len() as u64)
+                .map(|c| (c.queue.len() + c.deferred.frames.len()) as u64)
                 .sum::<u64>()
         };
         debug_assert_eq!(self.waiting, waiting());
@@ -224,7 +236,9 @@ impl Clients {
             moved: false,
             closing: false,
             held: Backlog::default(),
+            deferred: Deferred::default(),
             queue: VecDeque::new(),
+            behind_read: None,
         };
         self.conns.insert(id, conn);
     }
@@ -295,7 +309,8 @@ impl Clients {
                 self.renewals.forget(id, lease);
             }
             self.open -= u64::from(conn.open);
-            self.waiting -= conn.queue.len() as u64;
+            self.waiting -= (conn.queue.len() + conn.deferred.frames.len()) as u64;
+            self.scheduler.unschedule(id, &mut conn.deferred);
             if self.by_session.get(&conn.session) == Some(&id) {
                 self.by_session.remove(&conn.session);
             }
@@ -312,6 +327,7 @@ impl Clients {
         self.by_session.clear();
         self.held = Totals::default();
         self.renewals = Renewals::default();
+        self.scheduler = Scheduler::default();
         (self.open, self.waiting) = (0, 0);
         self.watches = WatchTable::default();
     }

@@ -5,13 +5,13 @@
 //! into each transaction.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_wire::{SessionId, StatPersisted, Zxid};
 
-use crate::db::{AclList, Database, node_digest};
+use crate::db::{AclList, Database, node_digest, owner_session, restated_digest};
 use crate::namespaces::first_part;
 use crate::status::PeerEvent;
 
@@ -49,16 +49,25 @@ struct Change {
     zxid: Zxid,
 }
 
+impl Change {
+    /// The session that will own the node.
+    fn owner(&self) -> Option<SessionId> {
+        owner_session(self.node.as_ref()?.stat.ephemeral_owner)
+    }
+}
+
 /// The layer.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
     changes: BTreeMap<Arc<str>, Change>,
+    /// Invariant: the paths of `changes` that are ephemeral nodes, by their owner.
+    ephemerals: BTreeSet<(SessionId, Arc<str>)>,
     touched: VecDeque<(Zxid, Arc<str>)>,
     digest: u64,
     journal: Option<Journal>,
     /// Namespaces of writes that a quota refused, until they are reported.
     over_quota: Vec<Arc<str>>,
-    /// That a reconfiguration was refused, until it is reported.
+    /// The event for a refused request, until it is reported.
     refused: Option<PeerEvent>,
 }
 
@@ -75,6 +84,7 @@ impl Outstanding {
     pub(crate) fn new(digest: u64) -> Self {
         Self {
             changes: BTreeMap::new(),
+            ephemerals: BTreeSet::new(),
             touched: VecDeque::new(),
             digest,
             journal: None,
@@ -98,7 +108,7 @@ impl Outstanding {
         self.touched.len() as u64
     }
 
-    /// A reconfiguration was refused, as `event` tells.
+    /// A request was refused, as `event` tells.
     pub(crate) fn note_refused(&mut self, event: PeerEvent) {
         self.refused = Some(event);
     }
@@ -130,9 +140,25 @@ impl Outstanding {
     }
 
     /// Notes that `path` will be `node` after `zxid`.
-    pub(crate) fn set(&mut self, path: &str, zxid: Zxid, mut node: FutureNode) {
+    pub(crate) fn set(&mut self, path: &str, zxid: Zxid, node: FutureNode) {
+        let after = node_digest(path, node.data.as_deref(), &node.stat);
+        self.set_with_digest(path, zxid, node, after);
+    }
+
+    /// The same for a node whose data stays, in a time that does not depend on it. `before` is its previous stat.
+    pub(crate) fn set_stat(
+        &mut self,
+        path: &str,
+        zxid: Zxid,
+        node: FutureNode,
+        before: &StatPersisted,
+    ) {
+        let after = restated_digest(path, node.digest, before, &node.stat);
+        self.set_with_digest(path, zxid, node, after);
+    }
+
+    fn set_with_digest(&mut self, path: &str, zxid: Zxid, mut node: FutureNode, after: u32) {
         let key = if path == "/" { "" } else { path };
-        let after = node_digest(key, node.data.as_deref(), &node.stat);
         self.digest = self
             .digest
             .wrapping_sub(u64::from(node.digest))
@@ -149,11 +175,26 @@ impl Outstanding {
 
     fn put(&mut self, key: &str, zxid: Zxid, node: Option<FutureNode>) {
         let key: Arc<str> = key.into();
-        let before = self.changes.insert(Arc::clone(&key), Change { node, zxid });
+        let before = self.replace(&key, Some(Change { node, zxid }));
         if let Some(journal) = &mut self.journal {
             journal.before.push((Arc::clone(&key), before));
         }
         self.touched.push_back((zxid, key));
+    }
+
+    /// Sets or removes the change of a path, and returns the previous one.
+    fn replace(&mut self, key: &Arc<str>, change: Option<Change>) -> Option<Change> {
+        let owner = change.as_ref().and_then(Change::owner);
+        let before = match change {
+            Some(change) => self.changes.insert(Arc::clone(key), change),
+            None => self.changes.remove(key),
+        };
+        if let Some(owner) = before.as_ref().and_then(Change::owner) {
+            self.ephemerals.remove(&(owner, Arc::clone(key)));
+        }
+        self.ephemerals
+            .extend(owner.map(|owner| (owner, Arc::clone(key))));
+        before
     }
 
     /// Forgets what is applied by now.
@@ -162,7 +203,10 @@ impl Outstanding {
             if let Entry::Occupied(change) = self.changes.entry(path)
                 && change.get().zxid == zxid
             {
-                change.remove();
+                let (path, change) = change.remove_entry();
+                if let Some(owner) = change.owner() {
+                    self.ephemerals.remove(&(owner, path));
+                }
             }
         }
     }
@@ -189,27 +233,21 @@ impl Outstanding {
         self.touched.truncate(journal.touched);
         self.digest = journal.digest;
         for (path, change) in journal.before.into_iter().rev() {
-            match change {
-                Some(change) => self.changes.insert(path, change),
-                None => self.changes.remove(&path),
-            };
+            self.replace(&path, change);
         }
     }
 
-    /// Ephemerals that a session will own, in byte order.
-    pub(crate) fn ephemerals_of(&self, db: &Database, session: SessionId) -> Vec<String> {
-        let mut paths: Vec<String> = db
-            .ephemerals_of(session)
-            .filter(|path| !self.changes.contains_key(path.as_str()))
-            .collect();
-        for (path, change) in &self.changes {
-            let owner = change.node.as_ref().map(|node| node.stat.ephemeral_owner);
-            if owner == Some(session.0) {
-                paths.push(path.to_string());
-            }
-        }
-        paths.sort_unstable();
-        paths
+    /// Ephemerals that a session will own, in no order.
+    pub(crate) fn ephemerals_of(
+        &self,
+        db: &Database,
+        session: SessionId,
+    ) -> impl Iterator<Item = String> {
+        let applied = db.ephemerals_of(session);
+        let applied = applied.filter(|path| !self.changes.contains_key(path.as_str()));
+        let proposed = self.ephemerals.range((session, Arc::from(""))..);
+        let proposed = proposed.take_while(move |(owner, _)| *owner == session);
+        applied.chain(proposed.map(|(_, path)| path.to_string()))
     }
 }
 

@@ -16,12 +16,17 @@ mod reconfig;
 mod restore;
 
 use super::acl;
+use super::cost::{self, EPHEMERALS_LISTED_MAX, Estimator, INPUT_BUDGET, TXN_FRAME_BYTES};
 use super::outstanding::{FutureNode, Outstanding};
 use super::quota;
 use crate::config::PeerConfig;
 use crate::db::{BUILT_IN, Database, is_valid, parent_of};
 use crate::ensemble::Ensemble;
 use crate::session::SessionCheck;
+use crate::status::{Oversized, PeerEvent};
+
+/// The cost of ACL checks and quota recounts after which a multi is refused. It does not follow from the request's size.
+const MULTI_WORK_MAX: u64 = 64 * INPUT_BUDGET;
 
 /// Who asks, and when.
 #[derive(Debug, Clone, Copy)]
@@ -65,19 +70,36 @@ pub(crate) enum Write {
     Refused(ErrorCode),
 }
 
-/// Prepares one write; its effects are noted in `out`.
+/// A write with its transaction.
+#[derive(Debug)]
+pub(crate) enum Prepared {
+    /// Its effects are noted in the outstanding changes.
+    Noted(TxnBody),
+    /// A closeSession with too many ephemerals to list. Each server finds them when it applies the transaction, as Apache
+    /// does with `closeSessionTxn.enabled=false`. Until then the outstanding changes do not describe the future tree.
+    UnlistedClose,
+}
+
+/// Prepares one write.
 pub(crate) fn prepare(
     db: &Database,
     out: &mut Outstanding,
     asker: Asker<'_>,
     write: &Write,
-) -> TxnBody {
-    let mut prep = Prep { db, out, asker };
+) -> Prepared {
+    let work = 0;
+    let mut prep = Prep {
+        db,
+        out,
+        asker,
+        work,
+    };
     let outcome = match write {
+        Write::Client(request) if !prep.fits(request) => Err(prep.refuse(Oversized::Transaction)),
         Write::CreateSession { timeout_ms } => Ok(TxnBody::CreateSession {
             timeout_ms: *timeout_ms,
         }),
-        Write::CloseSession => Ok(prep.close_session()),
+        Write::CloseSession => return prep.close_session(),
         Write::Refused(code) => Err(*code),
         Write::Client(Request::Multi(ops)) => prep.multi(ops),
         Write::Client(Request::Create { create, op }) => prep.create(create, *op),
@@ -96,23 +118,44 @@ pub(crate) fn prepare(
         // Reads take no transaction; a learner that forwards one gets an error.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
-    outcome.unwrap_or_else(|code| TxnBody::Error {
+    Prepared::Noted(outcome.unwrap_or_else(|code| TxnBody::Error {
         code: code.to_wire(),
-    })
+    }))
 }
 
 struct Prep<'a> {
     db: &'a Database,
     out: &'a mut Outstanding,
     asker: Asker<'a>,
+    /// The cost of the ACL checks and quota recounts so far.
+    work: u64,
 }
 
 impl Prep<'_> {
+    /// Whether the transaction of a request is within the limit. Apache's learners forward requests unchecked.
+    fn fits(&self, request: &Request) -> bool {
+        let estimator = Estimator {
+            db: self.db,
+            session: self.asker.session,
+            identities: self.asker.auth,
+            settings: &self.asker.cfg.auth,
+        };
+        estimator.txn_bytes(request) <= self.asker.cfg.limits.txn_bytes
+    }
+
+    fn refuse(&mut self, limit: Oversized) -> ErrorCode {
+        let session = self.asker.session;
+        self.out
+            .note_refused(PeerEvent::RequestRefused { session, limit });
+        ErrorCode::BadArguments
+    }
+
     fn node(&self, path: &str) -> Result<FutureNode, ErrorCode> {
         self.out.node(self.db, path).ok_or(ErrorCode::NoNode)
     }
 
-    fn require(&self, node: &FutureNode, wanted: i32) -> Result<(), ErrorCode> {
+    fn require(&mut self, node: &FutureNode, wanted: i32) -> Result<(), ErrorCode> {
+        self.work += cost::acl_check(node.acl.as_deref(), self.asker.auth);
         if acl::permits(
             node.acl.as_deref(),
             wanted,
@@ -160,9 +203,10 @@ impl Prep<'_> {
         if let Some((parent_path, _)) = parent_of(path)
             && let Some(mut parent) = self.out.node(self.db, parent_path)
         {
+            let before = parent.stat;
             parent.children -= 1;
             parent.stat.pzxid = parent.stat.pzxid.max(zxid.to_wire());
-            self.out.set(parent_path, zxid, parent);
+            self.out.set_stat(parent_path, zxid, parent, &before);
         }
     }
 
@@ -234,9 +278,10 @@ impl Prep<'_> {
         acl: Option<Vec<Acl>>,
         version: i32,
     ) -> TxnBody {
+        let before = node.stat;
         node.stat.aversion = version;
         node.acl = acl.as_deref().map(Arc::from);
-        self.out.set(path, self.asker.zxid, node);
+        self.out.set_stat(path, self.asker.zxid, node, &before);
         let path = path.to_owned();
         TxnBody::SetAcl { path, acl, version }
     }
@@ -262,7 +307,7 @@ impl Prep<'_> {
         })
     }
 
-    fn check(&self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
+    fn check(&mut self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
         self.asker.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
@@ -277,14 +322,22 @@ impl Prep<'_> {
         })
     }
 
-    fn close_session(&mut self) -> TxnBody {
-        let paths = self.out.ephemerals_of(self.db, self.asker.session);
+    fn close_session(&mut self) -> Prepared {
+        let (mut paths, mut bytes) = (Vec::new(), TXN_FRAME_BYTES);
+        for path in self.out.ephemerals_of(self.db, self.asker.session) {
+            bytes += 4 + path.len() as u64;
+            if paths.len() == EPHEMERALS_LISTED_MAX || bytes > self.asker.cfg.limits.txn_bytes {
+                return Prepared::UnlistedClose;
+            }
+            paths.push(path);
+        }
+        paths.sort_unstable();
         for path in &paths {
             if let Some(node) = self.out.node(self.db, path) {
                 self.remove(path, &node);
             }
         }
-        TxnBody::CloseSession { paths: Some(paths) }
+        Prepared::Noted(TxnBody::CloseSession { paths: Some(paths) })
     }
 
     /// All or nothing: each operation sees the ones before it; a failure takes them all back.
@@ -294,6 +347,7 @@ impl Prep<'_> {
         let mut failed = None;
         for op in ops {
             let outcome = match op {
+                _ if self.work > MULTI_WORK_MAX => Err(self.refuse(Oversized::Work)),
                 MultiOp::Create { create, op } => self.create(create, *op),
                 MultiOp::Delete { path, version } => self.delete(path, *version),
                 MultiOp::SetData {

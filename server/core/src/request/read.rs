@@ -4,14 +4,20 @@ use zk_wire::client::{ErrorCode, ReadOp, ReadResult, Request, Response};
 use zk_wire::data::perms;
 use zk_wire::{Id, SessionId, Stat};
 
-use super::{acl, auth};
+use super::{acl, auth, cost};
 use crate::config::AuthSettings;
 use crate::db::{Database, Node};
 use crate::watch::Registry;
 
-/// Data and names that the answer to one multiRead has, bytes, unless its first operation has more alone: a
-/// short request may name a large node many thousand times.
-const MULTI_READ_BYTES_MAX: usize = 16 << 20;
+/// Bytes of the results of one multiRead: a short request may name a large node many thousand times. Its first operation
+/// may have more data, and as many names as four times this limit.
+const MULTI_READ_BYTES_MAX: u64 = 16 << 20;
+
+/// Memory of a name in a result, beside its text.
+const NAME_BYTES: u64 = 32;
+
+/// A multiRead answers no further operation once its ACL checks have cost this much.
+const MULTI_READ_WORK_MAX: u64 = 64 * cost::INPUT_BUDGET;
 
 /// Who reads.
 #[derive(Debug, Clone, Copy)]
@@ -62,7 +68,8 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
         Request::GetAcl { path } => plain(get_acl(db, asker, path)),
         Request::MultiRead(ops) => plain(Ok(multi_read(db, asker, ops))),
         Request::GetEphemerals { prefix } => {
-            plain(Ok(ephemerals(db, asker.session, prefix.as_deref())))
+            let paths = ephemerals(db, asker.session, prefix.as_deref());
+            plain(Ok(Response::Children(paths.collect())))
         }
         Request::GetAllChildrenNumber { path } => plain(all_children_number(db, asker, path)),
         Request::WhoAmI => {
@@ -89,7 +96,7 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
     }
 }
 
-fn readable<'a>(
+pub(super) fn readable<'a>(
     db: &'a Database,
     asker: Asker<'_>,
     path: &str,
@@ -146,50 +153,54 @@ fn get_acl(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, Erro
 
 /// The operations fail each on its own; those that the answer has no room for, too.
 fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Response {
-    let mut room = Some(MULTI_READ_BYTES_MAX);
-    let one = |op: &ReadOp| match op {
-        ReadOp::GetData { path } => readable(db, asker, path, perms::READ)
-            .map(|node| ReadResult::Data(node.to_bytes(), node.stat())),
-        ReadOp::GetChildren { path } => {
-            children(db, asker, path).map(|(names, _)| ReadResult::Children(names))
+    let (mut bytes, mut work) = (0, 0);
+    let mut one = |op: &ReadOp| {
+        if bytes > MULTI_READ_BYTES_MAX || work > MULTI_READ_WORK_MAX {
+            return Err(ErrorCode::MarshallingError);
+        }
+        let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
+        let node = db.node(path).ok_or(ErrorCode::NoNode)?;
+        let list = db.acl_in_place(&node);
+        work += cost::acl_check(list, asker.identities);
+        if !asker.may(list, perms::READ) {
+            return Err(ErrorCode::NoAuth);
+        }
+        let (len, first_max) = match op {
+            ReadOp::GetData { .. } => (node.data_len(), u64::MAX),
+            ReadOp::GetChildren { .. } => {
+                let lens = db.child_name_lens(path).map(|len| NAME_BYTES + len as u64);
+                (lens.sum(), 4 * MULTI_READ_BYTES_MAX)
+            }
+        };
+        let max = if bytes == 0 {
+            first_max
+        } else {
+            MULTI_READ_BYTES_MAX
+        };
+        bytes += len;
+        match op {
+            _ if bytes > max => Err(ErrorCode::MarshallingError),
+            ReadOp::GetData { .. } => Ok(ReadResult::Data(node.to_bytes(), node.stat())),
+            ReadOp::GetChildren { .. } => Ok(ReadResult::Children(db.children(path).collect())),
         }
     };
-    let results = ops.iter().map(|op| {
-        let result = if room.is_some() {
-            one(op)
-        } else {
-            Err(ErrorCode::MarshallingError)
-        };
-        let result = result.unwrap_or_else(|code| ReadResult::Error(code.to_wire()));
-        let is_first = room == Some(MULTI_READ_BYTES_MAX);
-        room = room.and_then(|room| room.checked_sub(len_of(&result)));
-        if room.is_some() || is_first {
-            result
-        } else {
-            ReadResult::Error(ErrorCode::MarshallingError.to_wire())
-        }
-    });
+    let results = ops
+        .iter()
+        .map(|op| one(op).unwrap_or_else(|code| ReadResult::Error(code.to_wire())));
     Response::MultiRead(results.collect())
 }
 
-/// Bytes of a result that count: data, and names.
-fn len_of(result: &ReadResult) -> usize {
-    match result {
-        ReadResult::Data(data, _) => data.as_ref().map_or(0, bytes::Bytes::len),
-        ReadResult::Children(names) => names.iter().map(String::len).sum(),
-        ReadResult::Error(_) => 0,
-    }
-}
-
 /// Those of the caller's session, by a prefix of the text and not of the way in the tree.
-fn ephemerals(db: &Database, session: SessionId, prefix: Option<&str>) -> Response {
+pub(super) fn ephemerals(
+    db: &Database,
+    session: SessionId,
+    prefix: Option<&str>,
+) -> impl Iterator<Item = String> {
     let prefix = prefix.unwrap_or_default();
     let trimmed = prefix.trim_matches(|c| c <= ' ');
     let all = trimmed.is_empty() || trimmed == "/";
-    let paths = db
-        .ephemerals_of(session)
-        .filter(|path| all || path.starts_with(prefix));
-    Response::Children(paths.collect())
+    db.ephemerals_of(session)
+        .filter(move |path| all || path.starts_with(prefix))
 }
 
 fn all_children_number(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, ErrorCode> {

@@ -67,20 +67,20 @@ impl ExpiryQueue {
         self.buckets.keys().next().copied()
     }
 
-    /// Takes the sessions whose deadline has come.
+    /// Takes a session whose deadline has come.
+    pub(crate) fn pop_due(&mut self, now: Mono) -> Option<SessionId> {
+        let (_, sessions) = self
+            .buckets
+            .first_key_value()
+            .filter(|(at, _)| **at <= now)?;
+        let session = *sessions.first()?;
+        self.remove(session);
+        Some(session)
+    }
+
+    /// Takes all of them.
     pub(crate) fn take_due(&mut self, now: Mono) -> Vec<SessionId> {
-        let mut due = Vec::new();
-        while let Some((at, sessions)) = self.buckets.first_key_value()
-            && *at <= now
-        {
-            due.extend(sessions.iter().copied());
-            let at = *at;
-            self.buckets.remove(&at);
-        }
-        for session in &due {
-            self.deadline.remove(session);
-        }
-        due
+        std::iter::from_fn(|| self.pop_due(now)).collect()
     }
 }
 

@@ -203,13 +203,9 @@ impl SessionTracker {
         self.expiry.next()
     }
 
-    /// Sessions whose time is over; they are closing now.
-    pub(crate) fn take_expired(&mut self, now: Mono) -> Vec<SessionId> {
-        let due = self.expiry.take_due(now);
-        for id in &due {
-            self.set_closing(*id);
-        }
-        due
+    /// Takes a session whose time is over. It is closing from now on.
+    pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<SessionId> {
+        self.expiry.pop_due(now).inspect(|id| self.set_closing(*id))
     }
 }
 
@@ -227,7 +223,7 @@ mod tests {
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionMoved));
         assert!(tracker.reopen(id, 4000, there, now));
         assert_eq!(tracker.check(id, there), Ok(()));
-        assert_eq!(tracker.take_expired(Mono::from_ms(6000)), [id]);
+        assert_eq!(tracker.pop_expired(Mono::from_ms(6000)), Some(id));
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionExpired));
         assert!(!tracker.reopen(id, 4000, here, now));
         assert!(!tracker.touch(id, 4000, now));

@@ -3,7 +3,7 @@
 //! Both share one table, for a connection that watches a path often does so in both. A path is kept
 //! once, and most paths have one watcher.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_set};
 use std::sync::Arc;
 
 use super::modes::{Mode, Modes, Registry, WatcherType};
@@ -15,6 +15,9 @@ const PATH_BYTES: u64 = 112;
 
 /// What a connection that watches a path costs, bytes.
 const WATCHER_BYTES: u64 = 64;
+
+/// Paths of closed connections that are removed at a time.
+const PURGED_AT_ONCE: usize = 2048;
 
 fn path_bytes(path: &str) -> u64 {
     PATH_BYTES + path.len() as u64
@@ -140,6 +143,8 @@ impl Watchers {
 pub(crate) struct WatchTable {
     by_path: BTreeMap<Arc<str>, Watchers>,
     by_conn: BTreeMap<ConnId, BTreeSet<Arc<str>>>,
+    /// Closed connections with the paths that are still to be removed for them.
+    closed: Vec<(ConnId, btree_set::IntoIter<Arc<str>>)>,
     len: u64,
     bytes: u64,
     /// Recursive watches: without any, nobody has to look at the ancestors of a path.
@@ -309,11 +314,30 @@ impl WatchTable {
         reported
     }
 
-    /// Forgets a connection.
+    /// Forgets a connection. If it watches very many paths, [`WatchTable::purge`] has to finish that.
     pub(crate) fn remove_conn(&mut self, conn: ConnId) {
-        for path in self.by_conn.remove(&conn).unwrap_or_default() {
+        if let Some(paths) = self.by_conn.remove(&conn) {
+            self.closed.push((conn, paths.into_iter()));
+            self.purge();
+        }
+    }
+
+    /// Removes some watches of the connection that closed last.
+    pub(crate) fn purge(&mut self) {
+        let Some((conn, mut paths)) = self.closed.pop() else {
+            return;
+        };
+        for path in paths.by_ref().take(PURGED_AT_ONCE) {
             self.set(conn, &path, Watch::default());
         }
+        if paths.len() > 0 {
+            self.closed.push((conn, paths));
+        }
+    }
+
+    /// Whether closed connections still have watches.
+    pub(crate) fn has_to_purge(&self) -> bool {
+        !self.closed.is_empty()
     }
 }
 

@@ -4,11 +4,13 @@
 //! Discovery --quorum of promises, acceptedEpoch durable--> EpochAcks --quorum of ACKEPOCH-->
 //! Synchronization --quorum of NEWLEADER acks, own currentEpoch durable--> Broadcast
 //! ```
-//! Any of the first three may take `initLimit` ticks, then the leader gives up. In broadcast it gives
+//! Discovery may take a few seconds, more after failed attempts, and synchronization `initLimit` ticks. Then the leader
+//! gives up. In broadcast it gives
 //! up when it has not heard of a quorum for `syncLimit` ticks, or for `quorate.heartbeat.timeoutMs` where the
 //! others are ours.
 
 mod admission;
+mod backlog;
 mod broadcast;
 mod comparison;
 mod confirmation;
@@ -21,6 +23,7 @@ mod late_promise;
 mod link;
 mod requests;
 mod sessions;
+mod step_down;
 mod sync;
 mod transfer;
 
@@ -38,6 +41,7 @@ use crate::time::{Mono, Now};
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
 
+use backlog::Backlog;
 use broadcast::Broadcast;
 use comparison::Comparison;
 use confirmation::Confirmations;
@@ -45,7 +49,11 @@ use epoch_acks::EpochAcks;
 use lag::Behind;
 use late_promise::LatePromises;
 use link::{Link, LinkState};
+use step_down::fail;
 use transfer::Transfer;
+
+/// The time for discovery in a first attempt, ms. It takes two round trips and two writes, whatever the size of the data.
+const DISCOVERY_MS: u64 = 5_000;
 
 /// Why a role ends.
 #[derive(Debug)]
@@ -124,6 +132,9 @@ pub(crate) struct Leading {
     moves_counted: u64,
     late_promises: LatePromises,
     transfer: Option<Transfer>,
+    backlog: Backlog,
+    /// Whether a leadership transfer was tried for the present stall of the disk.
+    is_stepping_down: bool,
     /// Learners that are gone, and when they were heard last.
     gone: BTreeMap<Sid, Mono>,
     comparison: Option<Comparison>,
@@ -134,6 +145,7 @@ impl Leading {
     pub(crate) fn new(local: &mut Local, patience_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
         let mut leading = Self::at(local, now, Self::first_stage(local, now));
+        let patience_ms = patience_ms.min(local.ballot.backoff_ms(DISCOVERY_MS));
         leading.stage_deadline = now.mono.plus(patience_ms);
         leading.promise(local, None, out);
         leading
@@ -169,6 +181,8 @@ impl Leading {
             moves_counted: 0,
             late_promises: LatePromises::default(),
             transfer: None,
+            backlog: Backlog::default(),
+            is_stepping_down: false,
             gone: BTreeMap::new(),
             comparison: None,
         }
@@ -219,11 +233,17 @@ impl Leading {
         }
     }
 
-    pub(crate) fn deadline(&self) -> Option<Mono> {
+    /// Whether work is left that exceeded the budget of an input.
+    pub(crate) fn has_work(&self, local: &Local) -> bool {
+        self.stage.broadcast().is_some_and(|b| b.has_commits_left) || self.can_work_off(local)
+    }
+
+    pub(crate) fn deadline(&self, local: &Local) -> Option<Mono> {
         let at = match self.stage.broadcast() {
             Some(b) => b.deadline(),
             None => self.stage_deadline,
         };
+        let at = self.expiry_deadline(local).map_or(at, |e| at.min(e));
         let at = self.transfer.as_ref().map_or(at, |h| at.min(h.deadline()));
         Some(if self.standalone {
             at
@@ -255,7 +275,7 @@ impl Leading {
         self.unpark(id, out);
         let deposed = self.stage.broadcast().and_then(Broadcast::deposed_until);
         if deposed.is_some() {
-            self.check_quorum(local)?;
+            self.check_quorum(local, out)?;
         }
         self.check_transfer(local, now, out)
     }
@@ -352,29 +372,34 @@ impl Leading {
                 ));
             }
             local.last_served = now.mono;
+            if b.has_commits_left {
+                self.commit_what_can_be(local, now, out)?;
+            }
             if std::mem::take(&mut local.worth.differs) {
                 self.compare(local, now, out);
             }
             self.end_comparison(now, out);
             self.check_transfer(local, now, out)?;
+            self.work_off(local, now, out)?;
             self.expire_sessions(local, now, out)?;
             self.cleanup(local, now, out)?;
         } else if self.stage_deadline <= now.mono {
             let why = format!(
-                "no quorum of followers within initLimit, in phase {:?}",
+                "no quorum of followers in time, in phase {:?}",
                 self.phase()
             );
-            return Err(RoleOver(why));
+            return Err(fail(why, local, out));
         }
         if !self.standalone && self.beat_at <= now.mono {
             self.beat(local, out)?;
+            self.check_disk(local, now, out)?;
         }
         if !self.standalone && self.ping_at <= now.mono {
             self.ping_at = now.mono.plus((local.cfg.tick_ms / 2).max(1));
             self.ping_links(local, now, out);
             if self.quorum_check_at <= now.mono {
                 self.quorum_check_at = now.mono.plus(local.cfg.tick_ms);
-                self.check_quorum(local)?;
+                self.check_quorum(local, out)?;
             }
         }
         Ok(())
@@ -427,15 +452,16 @@ impl Leading {
             .chain([self.me])
     }
 
-    fn check_quorum(&self, local: &Local) -> Result<(), RoleOver> {
-        let Stage::Broadcast(_) = self.stage else {
+    fn check_quorum(&self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
+        if self.stage.broadcast().is_none() || local.ensemble.is_quorum(self.synced()) {
             return Ok(());
-        };
-        if local.ensemble.is_quorum(self.synced()) {
-            Ok(())
-        } else {
-            Err(RoleOver("fewer followers than a quorum needs".into()))
         }
+        let why = "fewer followers than a quorum needs".to_owned();
+        // The followers leave a deposed leader on purpose.
+        Err(match self.serves_nobody() {
+            true => RoleOver(why),
+            false => fail(why, local, out),
+        })
     }
 
     /// Ends the role: connections close, what was proposed and not committed is given back.

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use zk_core::{
-    AuthSettings, Bugs, ConnId, Credentials, ElectionCause, HistoryLimits, Input, LinkId, Mono,
-    NodeKinds, Now, Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings,
+    AuthSettings, Bugs, ConnId, Credentials, DiskOp, DiskSeq, ElectionCause, HistoryLimits, Input,
+    LinkId, Mono, NodeKinds, Now, Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings,
     RecoveryBuilder, SessionKinds,
 };
 use zk_wire::membership::{Membership, Role};
@@ -114,6 +114,10 @@ pub(crate) struct Cluster {
     /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
     pub(crate) loses_touches: Option<i64>,
     stalled: BTreeSet<LinkId>,
+    /// A member whose quorum port nobody reaches.
+    pub(crate) unreachable_port: Option<i64>,
+    /// Members whose disk hangs, each with the operations that wait for it.
+    hung_disks: BTreeMap<Sid, Vec<(DiskSeq, DiskOp)>>,
     /// Whether observers follow followers.
     pub(crate) observer_masters: bool,
     /// As above.
@@ -172,6 +176,8 @@ impl Cluster {
             session_timeout_ms: 6000,
             loses_touches: None,
             stalled: BTreeSet::new(),
+            unreachable_port: None,
+            hung_disks: BTreeMap::new(),
             roll_over_at: zk_core::config::ROLL_OVER_AT,
             hold: zk_core::HoldSettings::default(),
             sync_limit: 2,
@@ -317,7 +323,11 @@ impl Cluster {
         };
         let mut out = Outputs::new();
         peer.handle(now, input, &mut out);
+        let has_work = peer.has_work();
         self.carry_out(to, out);
+        if has_work {
+            self.queue.push_back((to, Input::Tick));
+        }
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per output")]
@@ -327,10 +337,7 @@ impl Cluster {
                 self.events.push((me.0, event.clone()));
             }
             match output {
-                Output::Disk { seq, op } => {
-                    let disk = &mut self.members.get_mut(&me).unwrap().disk;
-                    self.queue.push_back((me, disk.carry_out(seq, op)));
-                }
+                Output::Disk { seq, op } => self.write(me, seq, op),
                 Output::Notify { to, notification } => {
                     self.queue.push_back((
                         to,
@@ -396,6 +403,7 @@ impl Cluster {
                 Output::ToClient { conn, frame } => {
                     self.inbox.entry(conn).or_default().push(Got::Frame(frame));
                 }
+                Output::Read(read) => self.queue.push_back((me, Input::ReadDone(read.run()))),
                 Output::CloseClient { conn, why } => {
                     self.inbox.entry(conn).or_default().push(Got::Closed(why));
                 }
@@ -430,12 +438,16 @@ impl Cluster {
                     | PeerEvent::Formed
                     | PeerEvent::FormRefused { .. }
                     | PeerEvent::LimitReached { .. }
+                    | PeerEvent::RequestRefused { .. }
+                    | PeerEvent::DiskTooSlow { .. }
                     | PeerEvent::HoldEnded { .. }),
                 ) => self.trace.push(format!("{me}: {event:?}")),
                 Output::Event(PeerEvent::Read { namespace, bytes }) => {
                     self.traffic.push(format!("{me} reads {namespace} {bytes}"));
                 }
-                Output::Event(PeerEvent::Wrote { namespace, bytes }) => {
+                Output::Event(PeerEvent::Wrote {
+                    namespace, bytes, ..
+                }) => {
                     self.traffic
                         .push(format!("{me} writes {namespace} {bytes}"));
                 }
@@ -447,12 +459,22 @@ impl Cluster {
         }
     }
 
+    fn write(&mut self, me: Sid, seq: DiskSeq, op: DiskOp) {
+        if let Some(waiting) = self.hung_disks.get_mut(&me) {
+            return waiting.push((seq, op));
+        }
+        let disk = &mut self.members.get_mut(&me).unwrap().disk;
+        self.queue.push_back((me, disk.carry_out(seq, op)));
+    }
+
     /// Tries the dials; those whose patience is over fail.
     fn dial(&mut self) {
         for (me, link, leader, until) in std::mem::take(&mut self.dialing) {
             let target = self.members.iter().find(|(sid, m)| match leader {
                 None => m.observer_port,
-                Some(leader) => **sid == leader && m.quorum_port,
+                Some(leader) => {
+                    **sid == leader && m.quorum_port && self.unreachable_port != Some(sid.0)
+                }
             });
             if let Some(leader) = target.map(|(sid, _)| *sid) {
                 let other = LinkId(self.next_link);

@@ -181,6 +181,9 @@ impl Scripted {
         for input in inputs {
             self.peer.handle(at(self.now_ms), input, &mut out);
         }
+        while self.peer.has_work() {
+            self.peer.handle(at(self.now_ms), Input::Tick, &mut out);
+        }
         self.carry_out(out);
     }
 
@@ -229,6 +232,7 @@ impl Scripted {
                 Output::CloseClient { .. }
                 | Output::Configs(_)
                 | Output::Discard(_)
+                | Output::Read(_)
                 | Output::QuorumPort { .. }
                 | Output::ObserverPort { .. } => {}
             }

@@ -22,7 +22,6 @@ fn what_a_leader_could_not_commit_is_committed_when_it_is_elected_again() {
     c.run(3000);
     assert_eq!(c.leader(), None);
     c.start(1);
-    c.start(2);
     c.run(3000);
     assert_eq!(c.leader(), Some(3), "it has most");
     let (conn, _) = c.connect(1, None);
@@ -41,6 +40,9 @@ fn an_epoch_in_which_nobody_was_served_costs_no_silent_client_its_connection() {
     s.breaks(links[0]);
     s.run(1000);
     let rejoins = |s: &mut Scripted| {
+        // It has failed to lead, so it votes only when the others have not succeeded without it.
+        s.all_agree();
+        s.run(1000);
         s.all_agree();
         let link = s.connects();
         s.hears(link, Packet::FollowerInfo(process(1, 1)));

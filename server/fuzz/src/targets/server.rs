@@ -69,6 +69,9 @@ impl Alone {
         self.now_ms += 1;
         let mut out = Outputs::new();
         self.peer.handle(self.now(), input, &mut out);
+        while self.peer.has_work() {
+            self.peer.handle(self.now(), Input::Tick, &mut out);
+        }
         self.settle(out)
     }
 
@@ -88,6 +91,9 @@ impl Alone {
                     last = Some(seq);
                 } else if let Output::CloseClient { .. } = output {
                     open = false;
+                } else if let Output::Read(read) = output {
+                    let now = self.now();
+                    self.peer.handle(now, Input::ReadDone(read.run()), &mut out);
                 }
             }
             if let Some(through) = last {

@@ -88,7 +88,8 @@ impl Server {
         let port = Arc::new(ClientPort::new(context.clone(), to_core));
         let core = port.core.clone();
         let storage = disk::spawn(opened.storage, queue.clone(), context.clone(), core.clone());
-        let router = driver::router::Router::new(context.clone(), queue.clone(), None);
+        let router =
+            driver::router::Router::new(context.clone(), queue.clone(), None, Arc::default());
         let driver = Driver {
             core,
             context,

@@ -57,6 +57,12 @@ impl Queries {
         self.0.send(Query::Publish(reply)).await.is_ok() && done.await.is_ok()
     }
 
+    /// Like [`Queries::tell`], for a thread that may block.
+    #[must_use]
+    pub fn tell_blocking(&self, input: Input) -> bool {
+        self.0.blocking_send(Query::Do(input)).is_ok()
+    }
+
     /// Has something done; false when the server is going down.
     pub async fn tell(&self, input: Input) -> bool {
         self.0.send(Query::Do(input)).await.is_ok()

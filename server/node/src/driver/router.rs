@@ -6,18 +6,21 @@ use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use foldhash::HashMap;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 use zk_core::{
-    Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LinkId, Output, Outputs, PeerEvent,
-    SESSION_ENDED,
+    Configs, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LinkId, Output, Outputs,
+    PeerEvent, SESSION_ENDED,
 };
 use zk_wire::client::OpCode;
 use zk_wire::membership::{HostPort, ServerSpec};
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
+use super::Keepalive;
 use super::touched::Touched;
 use crate::clock::{Reading, ms};
 use crate::config::BindAddress;
@@ -117,6 +120,9 @@ pub struct Router {
     touched: Touched,
     /// Where packets are encoded.
     packet: Vec<u8>,
+    /// The last long proposal and its encoding, which the queues of all links share.
+    long_packet: Option<(Packet, Bytes)>,
+    pub(super) keepalive: Arc<Keepalive>,
     /// The last reading of the clock. It is read twice per step: more would be a tenth of the time under the lock.
     pub(super) time: Reading,
     /// What is measured on the way.
@@ -136,6 +142,7 @@ impl Router {
         context: Arc<ServerContext>,
         disk: Arc<DiskQueue>,
         peers: Option<PeerPorts>,
+        keepalive: Arc<Keepalive>,
     ) -> Self {
         let flow = Flow::new(context.clock, peers.is_none());
         let writes = context.telemetry.traces.are_on().then(Writes::default);
@@ -150,6 +157,8 @@ impl Router {
             links: HashMap::default(),
             touched: Touched::default(),
             packet: Vec::new(),
+            long_packet: None,
+            keepalive,
             zxid_applied: 0,
             feedback: VecDeque::new(),
         }
@@ -229,6 +238,7 @@ impl Router {
         if let Some(writes) = &mut self.writes {
             writes.forget_applied();
         }
+        self.long_packet = None;
         std::mem::take(&mut self.touched)
     }
 
@@ -294,9 +304,16 @@ impl Router {
                     client.outbox.finish(why);
                 }
             }
+            Output::Read(read) => self.read(read),
             Output::Discard(old) => discard(old),
             Output::Event(event) => self.event(&event),
         }
+    }
+
+    /// Runs a large read on another thread, and hands its reply back to the core.
+    fn read(&self, read: Box<LargeRead>) {
+        let queries = self.context.queries.clone();
+        spawn_blocking(move || queries.tell_blocking(Input::ReadDone(read.run())));
     }
 
     fn reconfigure(&mut self, configs: Configs) {
@@ -425,8 +442,18 @@ impl Router {
         let Some(outbox) = self.links.get(&link) else {
             return;
         };
-        packet.encode_into(&mut self.packet);
-        if let Ok(pushed) = outbox.push_from(&mut self.packet) {
+        if let Packet::Heartbeat(_) = packet {
+            self.keepalive.sent(link, outbox, packet.encode());
+        }
+        let pushed = if is_long(packet) {
+            let shared = self.long_packet.take().filter(|(last, _)| last == packet);
+            let shared = shared.unwrap_or_else(|| (packet.clone(), packet.encode()));
+            outbox.push(self.long_packet.insert(shared).1.clone())
+        } else {
+            packet.encode_into(&mut self.packet);
+            outbox.push_from(&mut self.packet)
+        };
+        if let Ok(pushed) = pushed {
             if pushed == Pushed::First {
                 self.touched.links.push(outbox.clone());
             }
@@ -439,7 +466,7 @@ impl Router {
         self.feedback.push_back(Input::LinkClosed { link });
     }
 
-    fn send_frame(&mut self, conn: ConnId, frame: &bytes::Bytes) {
+    fn send_frame(&mut self, conn: ConnId, frame: &Bytes) {
         let Some(client) = self.clients.get(&conn) else {
             return;
         };
@@ -495,6 +522,12 @@ impl Router {
         self.flow.closed(conn);
         self.feedback.push_back(Input::ClientClosed { conn });
     }
+}
+
+/// Whether a packet has a transaction that is too long to be copied for each link.
+fn is_long(packet: &Packet) -> bool {
+    const SHARED_MIN_BYTES: usize = 16 * 1024;
+    matches!(packet, Packet::Proposal { txn, .. } | Packet::Inform { txn, .. } if txn.len() >= SHARED_MIN_BYTES)
 }
 
 /// Whether an operation goes through the log.

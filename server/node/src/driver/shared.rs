@@ -15,6 +15,15 @@ use super::turn::Core;
 #[derive(Debug, Default)]
 pub struct SharedCore(ShardedLock<Option<Core>>);
 
+/// When the driver has to run its next turn.
+#[derive(Debug, Default)]
+pub(super) struct NextTurn {
+    /// At once.
+    pub(super) has_work: bool,
+    /// When its timer has to end; `None`: it stays as it is.
+    pub(super) alarm: Option<Mono>,
+}
+
 impl SharedCore {
     fn lock(&self) -> ShardedLockWriteGuard<'_, Option<Core>> {
         // A panic ends the process.
@@ -29,15 +38,20 @@ impl SharedCore {
         self.lock().take()
     }
 
-    /// Runs a turn of the driver. Returns when its timer has to end; `None`: it stays as it is.
-    pub(super) fn turn(&self, inputs: impl FnOnce(&mut Core)) -> Option<Mono> {
+    /// Runs a turn of the driver.
+    pub(super) fn turn(&self, inputs: impl FnOnce(&mut Core)) -> NextTurn {
         let mut locked = self.lock();
-        let core = locked.as_mut()?;
+        let Some(core) = locked.as_mut() else {
+            return NextTurn::default();
+        };
         let touched = core.turn(inputs);
-        let alarm = core.set_alarm();
+        let next = NextTurn {
+            has_work: core.peer().has_work(),
+            alarm: core.set_alarm(),
+        };
         drop(locked);
         touched.flush();
-        alarm
+        next
     }
 
     /// Handles the reports of the disk on the calling thread, which saves waking another one. False: the driver has to
@@ -46,11 +60,12 @@ impl SharedCore {
         let Ok(mut locked) = self.0.try_write() else {
             return false;
         };
-        let Some(core) = locked.as_mut() else {
+        // Expensive work would keep this thread from the disk.
+        let Some(core) = locked.as_mut().filter(|core| !core.peer().has_work()) else {
             return false;
         };
         let touched = core.turn(Core::disk_reports);
-        let is_in_time = core.alarm_is_in_time();
+        let is_in_time = core.alarm_is_in_time() && !core.peer().has_work();
         drop(locked);
         touched.flush();
         is_in_time

@@ -1,8 +1,11 @@
 //! A turn of the core: its inputs, what they lead to, and the status that is published afterwards.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
-use zk_core::{Input, Mono, Outputs, Peer};
+use tracing::{info, warn};
+use zk_core::{Input, Mono, Outputs, Peer, Status};
 use zk_wire::election::ServerState;
 
 use super::query::Query;
@@ -21,6 +24,12 @@ const PUBLISH_BUSY_MS: u64 = 20;
 /// And this often at least, ms: its age tells `/livez` that the loop turns.
 const PUBLISH_IDLE_MS: u64 = 1000;
 
+/// A turn takes no further message from a source after this time.
+const SOURCE_BUDGET: Duration = Duration::from_millis(5);
+
+/// Room for outputs that is kept between inputs.
+const OUTPUTS_KEPT: usize = 4096;
+
 /// The core, and what only the thread of a turn may touch.
 #[derive(Debug)]
 pub(super) struct Core {
@@ -35,6 +44,8 @@ pub(super) struct Core {
     /// When the quotas were added up last.
     quotas_at: Mono,
     stale: bool,
+    /// Whether the log has reported the present stall of the disk.
+    is_stall_logged: bool,
     /// When the timer of the driver ends.
     alarm: Mono,
 }
@@ -58,6 +69,7 @@ impl Core {
             published_at: now,
             quotas_at: now,
             stale: true,
+            is_stall_logged: false,
             alarm: now,
         }
     }
@@ -78,20 +90,26 @@ impl Core {
         }
     }
 
-    pub(super) fn peer_messages(&mut self, messages: &mut Vec<PeerMessage>) {
-        for message in messages.drain(..) {
-            self.peer_message(message);
-        }
+    pub(super) fn peer_messages(&mut self, messages: &mut VecDeque<PeerMessage>) {
+        self.within_budget(messages, Self::peer_message);
     }
 
-    pub(super) fn client_messages(&mut self, messages: &mut Vec<ClientMessage>) {
+    pub(super) fn client_messages(&mut self, messages: &mut VecDeque<ClientMessage>) {
         if !messages.is_empty() {
             self.router
                 .flow
                 .waiting(&self.context.metrics, messages.len() as u64);
         }
-        for message in messages.drain(..) {
-            self.client_message(message);
+        self.within_budget(messages, Self::client_message);
+    }
+
+    /// Handles messages until their time is up, and leaves the rest.
+    fn within_budget<T>(&mut self, messages: &mut VecDeque<T>, handle: fn(&mut Self, T)) {
+        let until = self.router.time.elapsed + SOURCE_BUDGET;
+        while self.router.time.elapsed < until
+            && let Some(message) = messages.pop_front()
+        {
+            handle(self, message);
         }
     }
 
@@ -109,6 +127,7 @@ impl Core {
 
     /// Handles `inputs`, and the time if that is due. Returns the sockets that have to be written to.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
+        self.router.keepalive.mark_turn();
         self.router.time = self.context.clock.read();
         let began = self.router.time.elapsed;
         inputs(self);
@@ -126,6 +145,7 @@ impl Core {
         let took = self.context.clock.elapsed().saturating_sub(began);
         let took_ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         self.context.metrics.core_busy_ns.add(took_ns);
+        self.router.keepalive.mark_turn();
         self.router.end_turn()
     }
 
@@ -156,6 +176,7 @@ impl Core {
         self.peer.handle(began.now, input, &mut self.out);
         let decided = self.router.read_clock();
         self.router.carry_out(&mut self.out);
+        self.out.shrink_to(OUTPUTS_KEPT);
         let times = Times {
             began: began.elapsed,
             decided,
@@ -185,6 +206,8 @@ impl Core {
                 self.router.link_opened(link, outbox);
                 self.handle(Input::LearnerConnected { link });
             }
+            // The link may have closed meanwhile.
+            PeerMessage::Checkpoint(reached) => reached.send(()).unwrap_or_default(),
             PeerMessage::Input(input) => {
                 let wanted = match &input {
                     Input::LinkClosed { link } => self.router.link_closed(*link),
@@ -201,6 +224,7 @@ impl Core {
                     | Input::Notification { .. }
                     | Input::LearnerConnected { .. }
                     | Input::Transfer { .. }
+                    | Input::ReadDone(_)
                     | Input::Leave
                     | Input::Form
                     | Input::Credentials(_)
@@ -259,6 +283,22 @@ impl Core {
         self.published_at.plus(pause_ms)
     }
 
+    /// Logs when a stall of the disk begins and ends. The storage thread cannot, because it is the one that waits.
+    fn log_stall(&mut self, status: &Status) {
+        let stall = self.context.disk_stall(status);
+        match (
+            stall,
+            std::mem::replace(&mut self.is_stall_logged, stall.is_some()),
+        ) {
+            (Some(stall), false) => warn!(
+                "the disk has completed no write for {} ms; check the volume of the data directory",
+                stall.as_millis()
+            ),
+            (None, true) => info!("the disk completes writes again"),
+            (Some(_), true) | (None, false) => {}
+        }
+    }
+
     fn publish(&mut self, now: Mono) {
         self.context.metrics.collect_reads();
         let status = self.peer.status();
@@ -267,6 +307,7 @@ impl Core {
             self.context.metrics.namespaces.put_quotas(quotas);
             self.quotas_at = now;
         }
+        self.log_stall(&status);
         if status.state != self.role.0 {
             self.role = (status.state, now);
         }

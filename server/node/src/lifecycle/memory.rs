@@ -13,6 +13,13 @@ use crate::config::MemoryLimits;
 /// Most bytes of the committed log in memory. A learner that is further behind is synchronized from the disk.
 const HISTORY_MAX: u64 = 8 << 20;
 
+/// Most bytes that wait for one other server: some seconds of a full network. A learner that is further behind is faster
+/// with a new synchronization.
+const LINK_MAX: u64 = 256 << 20;
+
+/// Most bytes that wait for the disk.
+const DISK_BACKLOG_MAX: u64 = 256 << 20;
+
 /// The memory that is assumed where the system does not tell, bytes.
 const UNTOLD: u64 = 1 << 30;
 
@@ -42,6 +49,10 @@ pub struct Shares {
     pub sessions: u64,
     /// The committed log, for servers that reconnect, bytes.
     pub history_bytes: u64,
+    /// Transactions that wait for the disk, bytes.
+    pub disk_backlog_bytes: u64,
+    /// Packets that wait for one other server, bytes. A DIFF must fit, which has up to a third of the snapshot's size.
+    pub link_bytes: u64,
 }
 
 impl Shares {
@@ -59,6 +70,8 @@ impl Shares {
             watches_bytes: settings.watches_bytes.unwrap_or(eighth),
             sessions: settings.sessions.unwrap_or(memory / PER_SESSION),
             history_bytes: (memory / 128).min(HISTORY_MAX),
+            disk_backlog_bytes: eighth.min(DISK_BACKLOG_MAX),
+            link_bytes: (memory / 3).min(LINK_MAX),
         }
     }
 }

@@ -2,11 +2,13 @@
 
 use zk_core::config::ClientLimits;
 use zk_core::{Bugs, HistoryLimits, PeerConfig};
+use zk_storage::TXN_LEN_MAX;
 use zk_wire::Sid;
 
 use crate::clock::Clock;
-use crate::config::{Mode, Settings};
+use crate::config::{Limits, Mode, Settings};
 use crate::lifecycle::memory::Shares;
+use crate::net::quorum_port::field_len_max;
 
 /// The id that marks the sessions of a server alone.
 const STANDALONE_SID: Sid = Sid(1);
@@ -18,6 +20,13 @@ pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
         len: s.history_len,
         bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
     }
+}
+
+/// The longest transaction that Apache's servers, earlier releases and the log all accept.
+fn txn_bytes(limits: &Limits) -> u64 {
+    let apache = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
+    let len = apache.min(field_len_max(limits.jute_maxbuffer)) as u64;
+    len.min(TXN_LEN_MAX.into())
 }
 
 /// The core's part of the settings.
@@ -54,6 +63,9 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
             replies_bytes: shares.replies_bytes,
             watches_bytes: shares.watches_bytes,
             sessions: shares.sessions,
+            txn_bytes: txn_bytes(&s.limits),
+            identities_bytes: s.limits.jute_maxbuffer as u64,
+            disk_backlog_bytes: shares.disk_backlog_bytes,
         },
         reconfig: s.reconfig,
         audit: s.audit.is_some(),

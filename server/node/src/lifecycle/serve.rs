@@ -22,6 +22,7 @@ use crate::clock::Clock;
 use crate::config::{self, Flags, PodIdentity, Settings};
 use crate::context::ServerContext;
 use crate::disk::{self, DiskQueue};
+use crate::driver::Keepalive;
 use crate::driver::query::Queries;
 use crate::driver::router::Router;
 use crate::driver::{Driver, QUEUE_LEN};
@@ -140,7 +141,14 @@ async fn serve_with_telemetry(
         peers::open_election_port(&context.settings, ports);
     }
     let client_bind = ports.as_ref().map(|ports| ports.client_bind.subscribe());
-    let router = Router::new(context.clone(), queue.clone(), ports);
+    let keepalive = Arc::new(Keepalive::default());
+    let s = &context.settings;
+    if ports.is_some() && s.heartbeat_timeout_ms > 0 {
+        let [timeout, turn_max] =
+            [s.heartbeat_timeout_ms, s.tick_ms * s.sync_limit].map(Duration::from_millis);
+        keepalive.spawn(timeout, turn_max)?;
+    }
+    let router = Router::new(context.clone(), queue.clone(), ports, keepalive);
     let driver = Driver {
         core: port.core.clone(),
         context: context.clone(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tokio::sync::oneshot;
 use zk_core::{Input, LinkId};
 
 use crate::net::outbox::Outbox;
@@ -16,6 +17,8 @@ pub enum PeerMessage {
         /// How to answer.
         outbox: Arc<Outbox>,
     },
+    /// Answered when the core has handled all earlier messages.
+    Checkpoint(oneshot::Sender<()>),
     /// For the core as it is.
     Input(Input),
 }

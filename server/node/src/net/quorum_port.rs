@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 use zk_core::{Input, LinkId};
+use zk_storage::TXN_LEN_MAX;
 use zk_wire::quorum::{From, Packet};
 
 use self::snapshot::Activity;
@@ -26,9 +27,8 @@ use crate::observability::metrics::Summary;
 pub use leader_side::{LeaderPort, LeaderSide, OBSERVER_BIND_PAUSE, QUORUM_BIND_PAUSE};
 pub use learner_side::{Dial, LearnerSide};
 
-/// Packets that may wait for one learner or leader, bytes: some seconds of a full network. Who is
-/// behind by more is faster with a new synchronization.
-pub(crate) const LINK_QUEUE_MAX_BYTES: usize = 256 * 1024 * 1024;
+/// A link is not read while this many of its bytes wait for the core.
+const UNHANDLED_MAX_BYTES: usize = 4 << 20;
 
 /// How long the last packets of a link that ends may be on the way.
 const LAST_WORDS: Duration = Duration::from_secs(1);
@@ -39,6 +39,12 @@ const READ_CHUNK: usize = 64 * 1024;
 /// server adds, and the names and numbers around it.
 pub(crate) fn field_len_max(jute_maxbuffer: usize) -> usize {
     jute_maxbuffer.saturating_mul(2).saturating_add(64 * 1024)
+}
+
+/// Largest field of a leader's packet: whatever the log can hold. Apache's leaders propose transactions of any size, and
+/// a learner that refused one could never join.
+pub(crate) fn leader_field_len_max(jute_maxbuffer: usize) -> usize {
+    field_len_max(jute_maxbuffer).max(TXN_LEN_MAX as usize)
 }
 
 /// The core hears this often of bytes whose packet is not whole yet: over a slow network, a long one takes
@@ -63,20 +69,59 @@ async fn next_packet<R: AsyncRead + Unpin>(
     }
 }
 
+/// The way of one link's packets to the core.
+struct Intake<'a> {
+    link: LinkId,
+    to_core: &'a mpsc::Sender<PeerMessage>,
+    /// Bytes of packets since the core was last known to have handled all.
+    unhandled_bytes: usize,
+}
+
+impl<'a> Intake<'a> {
+    fn new(link: LinkId, to_core: &'a mpsc::Sender<PeerMessage>) -> Self {
+        Self {
+            link,
+            to_core,
+            unhandled_bytes: 0,
+        }
+    }
+
+    /// Waits until the core has caught up, if it may be too far behind.
+    async fn make_room(&mut self) -> Result<(), String> {
+        if self.unhandled_bytes < UNHANDLED_MAX_BYTES {
+            return Ok(());
+        }
+        self.unhandled_bytes = 0;
+        let (checkpoint, reached) = oneshot::channel();
+        let is_sent = self
+            .to_core
+            .send(PeerMessage::Checkpoint(checkpoint))
+            .await
+            .is_ok();
+        (is_sent && reached.await.is_ok())
+            .then_some(())
+            .ok_or_else(|| "shutting down".to_owned())
+    }
+}
+
 /// The next packet of a link that the core knows: it hears of the bytes of a long one, too.
 ///
 /// # Errors
 /// Why the link is over.
 async fn next_of_link<R: AsyncRead + Unpin>(
-    (link, to_core): (LinkId, &mpsc::Sender<PeerMessage>),
+    intake: &mut Intake<'_>,
     reader: &mut R,
     buf: &mut BytesMut,
     side: From,
     field_len_max: usize,
 ) -> Result<Packet, String> {
+    intake.make_room().await?;
+    let (link, to_core) = (intake.link, intake.to_core);
     let mut reported = Instant::now();
     loop {
+        let buffered = buf.len();
         if let Some(packet) = Packet::take(buf, side, field_len_max).map_err(|e| e.to_string())? {
+            intake.unhandled_bytes += buffered - buf.len();
             return Ok(packet);
         }
         if !buf.is_empty() && reported.elapsed() >= BYTES_PAUSE {
@@ -163,8 +208,8 @@ mod tests {
             pause.is_zero()
         };
         let mut buf = BytesMut::new();
-        let link = (LinkId(2), &to_core);
-        let next = next_of_link(link, &mut reader, &mut buf, From::Leader, 4096);
+        let mut link = Intake::new(LinkId(2), &to_core);
+        let next = next_of_link(&mut link, &mut reader, &mut buf, From::Leader, 4096);
         let (read, reported) = tokio::join!(next, slowly);
         assert_eq!(read, Ok(packet));
         assert!(reported);

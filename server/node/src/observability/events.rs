@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
-use zk_core::status::{ClientLimit, Phase};
+use zk_core::status::{ClientLimit, Oversized, Phase};
 use zk_core::{HoldEnd, Mono, PeerEvent};
 use zk_wire::election::ServerState;
 
@@ -19,6 +19,33 @@ static NO_ROOM: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("requests refused because a limit was reached"));
 
 static REFUSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("reconfigurations refused"));
+
+static OVERSIZED: LazyLock<Repeated> =
+    LazyLock::new(|| Repeated::new("oversized requests refused"));
+
+/// The counter of a limit, and the cause and remedy for the log.
+fn oversized(limit: Oversized) -> (Limit, &'static str) {
+    match limit {
+        Oversized::Transaction => (
+            Limit::TransactionSize,
+            "its transaction could exceed jute.maxbuffer plus jute.maxbuffer.extrasize; send less at once, use fewer \
+             ACL entries of the scheme auth, or raise jute.maxbuffer on all servers",
+        ),
+        Oversized::Reply => (
+            Limit::ReplySize,
+            "its reply would exceed quorate.replies.bytesMax; spread the nodes over more parents, or raise the limit",
+        ),
+        Oversized::Work => (
+            Limit::RequestWork,
+            "the ACL checks and quota recounts of the multi take too long; split it, or shorten the ACLs",
+        ),
+        Oversized::Identities => (
+            Limit::Identities,
+            "its connection would have more than 256 identities, or more bytes of them than jute.maxbuffer; use \
+             several connections",
+        ),
+    }
+}
 
 /// Logs and counts one event.
 #[expect(clippy::too_many_lines, reason = "one arm per event")]
@@ -114,6 +141,28 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 format_args!("the limit of {what} is reached: a client is refused"),
             );
         }
+        PeerEvent::RequestRefused { session, limit } => {
+            let (limit, why) = oversized(*limit);
+            metrics.limits.count(limit);
+            OVERSIZED.warn(
+                None,
+                format_args!("a request of session {session} is refused: {why}"),
+            );
+        }
+        PeerEvent::DiskTooSlow { state } => {
+            metrics.disk_step_downs.inc();
+            let what = match state {
+                ServerState::Leading => "is stalled, so it gives up the leadership",
+                ServerState::Following | ServerState::Observing | ServerState::Looking => {
+                    "cannot keep up, so it leaves the leader until the disk has caught up"
+                }
+            };
+            warn!("the disk of this server {what}; check the volume of the data directory");
+        }
+        PeerEvent::StandsBack => warn!(
+            "this server has failed to lead, and lets the others elect a leader first; if this repeats, check that they \
+             reach its quorum port"
+        ),
         PeerEvent::Transferred { to } => {
             metrics.transfers.inc();
             info!("leadership transferred to server {to}");

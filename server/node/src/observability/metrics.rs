@@ -165,6 +165,8 @@ pub struct Metrics {
     pub transfers: Counter,
     /// Times that it could not.
     pub transfers_failed: Counter,
+    /// Times that this server gave up its role because of its disk.
+    pub disk_step_downs: Counter,
     /// Connections that were held between two leaders and went on.
     pub held_connections: Counter,
     /// Requests that were held.

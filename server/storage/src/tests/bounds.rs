@@ -151,8 +151,8 @@ fn a_file_may_end_before_the_length_of_a_record() {
 }
 
 #[test]
-fn a_torn_write_may_reach_80_megabytes() {
-    for (reach, is_torn) in [(80 << 20, true), ((80 << 20) + 1, false)] {
+fn a_torn_batch_may_have_any_length() {
+    for reach in [1 << 20, 100 << 20] {
         let fs = MemFs::default();
         log_that_ends_at(&fs, 512);
         let mut raw = vec![0; 512 + reach];
@@ -162,7 +162,40 @@ fn a_torn_write_may_reach_80_megabytes() {
         raw[520..524].copy_from_slice(&2000_u32.to_be_bytes());
         raw[511 + reach] = 1;
         fs.put(LOG, &raw);
-        assert_eq!(start(&fs, config()).is_ok(), is_torn, "{reach}");
+        assert_eq!(start(&fs, config()).unwrap().2, [z(1, 1)], "{reach}");
+    }
+}
+
+#[test]
+fn records_inside_the_data_of_a_torn_write_are_not_behind_it() {
+    let mut copied = Vec::new();
+    for n in 1..=60 {
+        format::encode_record(&txn(z(1, n), 20), &mut copied);
+    }
+    for before in [&[][..], &[z(1, 1)]] {
+        let fs = MemFs::default();
+        let (mut storage, ..) = start(&fs, config()).unwrap();
+        log(&mut storage, before);
+        let zxid = z(1, u32::try_from(before.len()).unwrap() + 1);
+        let mut write = Txn::decode(txn(zxid, 0)).unwrap();
+        write.body = TxnBody::SetData {
+            path: "/copy".to_owned(),
+            data: Some(copied.clone().into()),
+            version: 1,
+            reconfig: false,
+        };
+        storage.append(zxid, &write.encode()).unwrap();
+        storage.flush().unwrap();
+        let end = usize::try_from(storage.log_file_len()).unwrap();
+        let whole = fs.get(LOG);
+        drop(storage);
+        for torn_at in (512..end).step_by(512).chain(end - 20..end) {
+            let fs = fs.copy();
+            let mut raw = whole.clone();
+            raw[torn_at..].fill(0);
+            fs.put(LOG, &raw);
+            assert_eq!(start(&fs, config()).unwrap().2, before, "{torn_at}");
+        }
     }
 }
 

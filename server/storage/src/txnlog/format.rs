@@ -21,7 +21,7 @@ pub(crate) const PREFIX_LEN: usize = 12;
 /// Ends each record.
 pub(crate) const END_OF_RECORD: u8 = b'B';
 /// Longest body that is read; Apache's own limit is jute.maxbuffer twice, 2 MiB by default.
-pub(crate) const BODY_LEN_MAX: u32 = 64 << 20;
+pub const BODY_LEN_MAX: u32 = 64 << 20;
 const MAGIC: [u8; 4] = *b"ZKLG";
 
 /// Unit of the watermark.

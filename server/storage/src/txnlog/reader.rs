@@ -4,7 +4,8 @@
 //! write, or damage. A torn write is the last thing in its file and no complete record comes behind
 //! it; nobody can have learned that it is durable. Everything else is damage, because records that
 //! somebody may have been promised are unreadable. That includes a last record that lacks no part
-//! and is wrong all the same: a crash leaves bytes out, it does not change them.
+//! and is wrong all the same: a crash leaves bytes out, it does not change them. A record inside the data of
+//! the torn one is not behind it: the fields of the torn transaction tell how far it reaches.
 //!
 //! A batch of records is written at once, and of its sectors any may reach the disk before a power
 //! loss: then records that are whole stand behind one that is not. This too counts as torn, but only
@@ -17,16 +18,19 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use zk_wire::Zxid;
 use zk_wire::txn::Txn;
+use zk_wire::{DecodeError, Zxid};
 
 use super::format::{self, BODY_LEN_MAX, END_OF_RECORD, HEADER_LEN, PREFIX_LEN, Prefix};
 use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
 const BUFFER_LEN: usize = 256 << 10;
-/// Most bytes that a torn write can span: one record and the batch that it was written in.
-const TORN_LEN_MAX: usize = BODY_LEN_MAX as usize + (16 << 20);
+/// Most bytes that are examined behind the last good record: the longest record, and the sectors that it shares.
+const EXAMINED_LEN_MAX: usize = BODY_LEN_MAX as usize + 2 * SECTOR_LEN;
+
+/// Bytes of the digest that ends a transaction.
+const DIGEST_LEN: usize = 12;
 
 /// How far the next whole record is looked for behind damage: several of the usual size.
 const SKIPPED_LEN_MAX: u64 = 16 << 20;
@@ -75,6 +79,8 @@ pub(crate) struct LogReader<F: Fs> {
     offset: u64,
     /// See [`format`]; `None` in files of Apache.
     watermark: Option<u64>,
+    /// The zxid of the last record that was read.
+    last: Option<Zxid>,
 }
 
 impl<F: Fs> LogReader<F> {
@@ -93,6 +99,7 @@ impl<F: Fs> LogReader<F> {
             file_len,
             offset: 0,
             watermark: None,
+            last: None,
         })
     }
 
@@ -141,6 +148,7 @@ impl<F: Fs> LogReader<F> {
             _ => return Err(self.corrupt("a record does not end with its mark")),
         }
         self.offset = end;
+        self.last = Txn::zxid_of(&body).ok();
         Ok(Step::Record {
             raw: body.into(),
             end,
@@ -172,8 +180,7 @@ impl<F: Fs> LogReader<F> {
 
     /// Whether the damage that [`LogReader::next`] found is in one record with nothing behind it.
     pub(crate) fn ends_with_altered_record(&self) -> Result<bool, StorageError> {
-        let rest = self.nonzero_rest("a damaged record is followed by other bytes")?;
-        Ok(is_altered_record(&rest, self.offset))
+        Ok(is_altered_record(&self.nonzero_rest()?, self.offset))
     }
 
     /// Reads the file header; gives the end when there is none and nothing behind it.
@@ -206,7 +213,7 @@ impl<F: Fs> LogReader<F> {
 
     /// Decides what the bytes from the current offset on are: see the head of this file.
     fn judge(&mut self, prefix: Prefix, why: &'static str) -> Result<Step, StorageError> {
-        let rest = self.nonzero_rest(why)?;
+        let rest = Bytes::from(self.nonzero_rest()?);
         if rest.is_empty() {
             return Ok(self.end(None));
         }
@@ -219,7 +226,8 @@ impl<F: Fs> LogReader<F> {
             None if prefix.is_blank() => rest.len(),
             None => PREFIX_LEN,
         };
-        let last = rest.len() <= reach && !holds_a_record(&rest);
+        let last = rest.len() <= reach.min(EXAMINED_LEN_MAX)
+            && (self.is_next_transaction(&rest) || !holds_a_record(&rest));
         let recent = self.watermark.is_some_and(|durable| self.offset >= durable);
         if last || recent && misses_a_sector(&rest, self.offset, reach) {
             return Ok(self.end(Some(why)));
@@ -227,8 +235,28 @@ impl<F: Fs> LogReader<F> {
         Err(self.corrupt(why))
     }
 
-    /// All bytes from the current offset to the last one that is not zero.
-    fn nonzero_rest(&self, why: &'static str) -> Result<Vec<u8>, StorageError> {
+    /// Whether `rest` is a prefix and the beginning of the transaction that comes next, and nothing else.
+    fn is_next_transaction(&self, rest: &Bytes) -> bool {
+        let body = rest.slice(PREFIX_LEN.min(rest.len())..);
+        let name = self.path.file_name().and_then(|name| name.to_str());
+        let is_next = Txn::zxid_of(&body).is_ok_and(|zxid| match self.last {
+            Some(last) => format::follows(last, zxid),
+            None => name.and_then(format::parse_name) == Some(zxid),
+        });
+        is_next
+            && match Txn::decode(body.clone()) {
+                Ok(txn) => body.len() <= txn.encode().len() + DIGEST_LEN,
+                Err(DecodeError::UnexpectedEnd) => true,
+                // A field that is longer than all bytes that are left.
+                Err(DecodeError::UnreasonableLength(len)) => {
+                    (1..i64::from(BODY_LEN_MAX)).contains(&len)
+                }
+                Err(_) => false,
+            }
+    }
+
+    /// All bytes from the current offset to the last one that is not zero, or the first [`EXAMINED_LEN_MAX`] and one more.
+    fn nonzero_rest(&self) -> Result<Vec<u8>, StorageError> {
         let mut input = input(&self.fs, &self.path, self.offset, self.disk_from)?;
         let mut rest = Vec::new();
         let mut zeros = 0_usize;
@@ -245,12 +273,12 @@ impl<F: Fs> LogReader<F> {
             match last_nonzero(chunk) {
                 None => zeros = zeros.saturating_add(got),
                 Some(last) => {
-                    let len = rest.len().saturating_add(zeros).saturating_add(got);
-                    if len > TORN_LEN_MAX {
-                        return Err(self.corrupt(why));
-                    }
-                    rest.resize(rest.len() + zeros, 0);
+                    rest.resize(rest.len().saturating_add(zeros).min(EXAMINED_LEN_MAX), 0);
                     rest.extend_from_slice(chunk.get(..=last).unwrap_or_default());
+                    if rest.len() > EXAMINED_LEN_MAX {
+                        rest.truncate(EXAMINED_LEN_MAX + 1);
+                        return Ok(rest);
+                    }
                     zeros = got - last - 1;
                 }
             }

@@ -139,7 +139,7 @@ fn raise(mut parts: Vec<(Vec<u8>, Part)>) -> Arc<Tree> {
                 parts: vec![first],
             };
             while inner.parts.len() < FAN_OUT
-                && !inner.bounds.is_overfull(true)
+                && !inner.is_overfull()
                 && let Some((bound, part)) = below.next()
             {
                 let at = inner.bounds.len();

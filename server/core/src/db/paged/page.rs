@@ -26,6 +26,10 @@ const OVERFULL: usize = FULL + FULL / 4;
 /// After so many entries that came one right behind the other, the next ones are taken to follow there.
 const RUN: u32 = 8;
 
+/// The longest prefix that a page stores once. A key without it makes the page store it in each entry, so this bounds
+/// the work of one insertion.
+const SHARED_MAX: usize = 512;
+
 /// Entries in the order of their keys.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Page {
@@ -80,6 +84,11 @@ impl<'a> Entry<'a> {
         [self.shared, self.rest].concat()
     }
 
+    /// The length of the key.
+    pub(crate) fn key_len(&self) -> usize {
+        self.shared.len() + self.rest.len()
+    }
+
     /// Writes the key into `to`, in place of what is there.
     pub(crate) fn key_into(&self, to: &mut Vec<u8>) {
         to.clear();
@@ -127,7 +136,7 @@ impl Page {
             return Self::default();
         };
         let last = ends.next_back().map_or(first, |last| last.rest);
-        let shared = &first[..common(first, last)];
+        let shared = &first[..common(first, last).min(SHARED_MAX)];
         let mut page = Self {
             shared: shared.into(),
             ..Self::default()
@@ -143,6 +152,12 @@ impl Page {
         self.entries.len()
     }
 
+    /// Allocated bytes, without attachments.
+    #[cfg(test)]
+    pub(super) fn memory(&self) -> usize {
+        self.shared.len() + self.entries.capacity() + self.slots.capacity() * size_of::<Slot>()
+    }
+
     /// Whether so little is left that it should join a neighbour, if that has room.
     pub(super) fn is_sparse(&self) -> bool {
         self.entries.len() < FULL / 4
@@ -150,7 +165,9 @@ impl Page {
 
     /// Whether the entries of both have room in one page.
     pub(super) fn has_room_for(&self, other: &Self) -> bool {
-        self.entries.len() + other.entries.len() < FULL * 3 / 4
+        let shared = common(&self.shared, &other.shared);
+        let joined = |page: &Self| page.entries.len() + page.len() * (page.shared.len() - shared);
+        joined(self) + joined(other) < FULL * 3 / 4
     }
 
     /// Where a key is, or where it would be.
@@ -213,7 +230,7 @@ impl Page {
     /// Adds an entry at the place that [`Page::search`] gave.
     pub(super) fn insert(&mut self, at: usize, key: &[u8], value: &[u8], attached: Option<Bytes>) {
         if self.slots.is_empty() {
-            self.shared = key.into();
+            self.shared = key[..key.len().min(SHARED_MAX)].into();
         } else if !key.starts_with(&self.shared) {
             *self = Self {
                 added_at: self.added_at,
@@ -300,14 +317,17 @@ impl Page {
     /// Where to split a page: in the middle, or where entries come one behind the other, so that these pages
     /// stay full.
     pub(super) fn middle(&self) -> usize {
-        let at = if self.run >= RUN {
-            self.added_at as usize
-        } else {
+        let at = self.run_end().unwrap_or_else(|| {
             let half = self.entries.len() / 2;
             self.slots
                 .partition_point(|slot| (slot.start as usize) < half)
-        };
+        });
         at.clamp(1, self.len() - 1)
+    }
+
+    /// The position of the last insertion, if it continued a run of ascending keys.
+    pub(super) fn run_end(&self) -> Option<usize> {
+        (self.run >= RUN).then_some(self.added_at as usize)
     }
 
     /// A page of these entries alone.
@@ -335,7 +355,7 @@ impl Page {
         };
         let mut shared = Vec::new();
         first.key_into(&mut shared);
-        shared.truncate(len);
+        shared.truncate(len.min(SHARED_MAX));
         let mut page = Self {
             shared: shared.into(),
             ..Self::default()
@@ -380,7 +400,7 @@ pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
     let (mut shared, mut bytes, mut count) = (None::<&[u8]>, 0, 0);
     for entry in entries {
         let key = entry.rest;
-        let begin = shared.unwrap_or(key);
+        let begin = shared.unwrap_or(&key[..key.len().min(SHARED_MAX)]);
         let begin = if key.starts_with(begin) {
             begin
         } else {

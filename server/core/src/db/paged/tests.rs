@@ -221,3 +221,72 @@ fn a_copy_releases_what_is_before_a_key_and_keeps_the_rest() {
     }
     assert_same(&map, &model);
 }
+
+/// The height and the allocated bytes of a subtree.
+fn measure(tree: &Tree) -> (u32, usize) {
+    let (height, bytes) = match tree {
+        Tree::Leaf(page) => (0, page.memory()),
+        Tree::Inner(inner) => {
+            let own = inner.bounds.memory() + inner.parts.capacity() * size_of::<Part>();
+            let below = inner.parts.iter().map(|part| measure(&part.tree));
+            below.fold((0, own), |a, b| (a.0.max(b.0), a.1 + b.1))
+        }
+    };
+    (height + 1, bytes + size_of::<Tree>())
+}
+
+/// The number of the key that is inserted at `step` of `count`, in several hostile orders.
+fn position(order: u64, step: u64, count: u64, dice: &mut Dice) -> u64 {
+    let alternate = |even, odd| if step.is_multiple_of(2) { even } else { odd };
+    match order {
+        0 => step,
+        1 => count - step,
+        2 => alternate(step, 2 * count - step),
+        3 => alternate(count + step, count - step),
+        // Ascending runs, in descending order.
+        4 => count - step / 10 * 10 + step % 10,
+        _ => dice.below(count),
+    }
+}
+
+#[test]
+fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
+    for seed in 0..72 {
+        let mut dice = Dice(seed);
+        let len_max = [40, 700, 2_500, 20_000][usize::try_from(seed / 6 % 4).unwrap()];
+        let (count, group) = (600, 1 + dice.below(12));
+        let (mut map, mut model) = (PagedMap::default(), Model::new());
+        for step in 0..count {
+            let n = position(seed % 6, step, count, &mut dice);
+            // Keys of a group differ only at their end, which makes separators long.
+            let len = [len_max, len_max, dice.below(len_max)][usize::try_from(seed / 24).unwrap()];
+            let padding = "x".repeat(usize::try_from(len).unwrap());
+            let key = format!("/{:06}{padding}{n:06}", n / group).into_bytes();
+            let value = dice.bytes(1_000);
+            if map.insert(&key, &value, None) {
+                model.insert(key.clone(), (value, None));
+            }
+            if seed >= 24 && dice.below(4) == 0 {
+                assert!(map.remove(&key) && model.remove(&key).is_some());
+            }
+        }
+        assert_same(&map, &model);
+        let data: usize = model.iter().map(|(k, (v, _))| k.len() + v.len()).sum();
+        let (height, memory) = measure(&map.root);
+        assert!(height <= 2 + count.ilog(4), "seed {seed}: height {height}");
+        assert!(memory <= 3 * data, "seed {seed}: {memory} bytes for {data}");
+    }
+}
+
+#[test]
+fn a_key_without_the_common_prefix_does_not_inflate_its_page() {
+    let mut map = PagedMap::default();
+    let prefix = "x".repeat(100_000);
+    for n in 0..200 {
+        map.insert(format!("{prefix}{n:03}").as_bytes(), &[], None);
+    }
+    let (_, before) = measure(&map.root);
+    map.insert(b"a", &[], None);
+    let (_, after) = measure(&map.root);
+    assert!(after < before + 2 * prefix.len(), "{before} to {after}");
+}

@@ -10,11 +10,12 @@ use zk_wire::{Id, SessionId, Xid};
 use super::conn::Waiting;
 use super::intake::PING_XID;
 use super::reply::{encode_outcome, says_moved};
+use super::traffic::for_each_read;
 use super::{Clients, FrameKind, Released};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
-use crate::request::acl;
 use crate::request::read::{Asker, read};
+use crate::request::{acl, cost};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
 
@@ -39,6 +40,11 @@ fn ready_frame(head: &Waiting) -> Option<FrameKind> {
 impl Clients {
     /// Answers whatever at the front of the queue waits for nothing more.
     pub(super) fn drain(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
+        self.answer_ready(db, id, out);
+        self.schedule(db, id);
+    }
+
+    fn answer_ready(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         let zxid = db.last_applied().to_wire();
         while let Some(conn) = self.conns.get(&id) {
             let Some(kind) = conn.queue.front().and_then(ready_frame) else {
@@ -134,9 +140,9 @@ impl Clients {
         changes: &[Change],
         out: &mut Outputs,
     ) -> Option<Released> {
-        for change in changes {
-            self.tell(db, header, change, out);
-        }
+        self.leave_window(header);
+        self.notify(db, header, changes, out);
+        self.notified_cost = 0;
         let id = *self.by_session.get(&header.session)?;
         let ended = outcome == TxnOutcome::SessionClosed;
         let held = self.reply(db, id, header, outcome, out);
@@ -144,6 +150,19 @@ impl Clients {
             self.close(id, SESSION_ENDED, out);
         }
         held
+    }
+
+    /// Sends the notifications for changes of the transaction that is being applied.
+    pub(crate) fn notify(
+        &mut self,
+        db: &Database,
+        header: &TxnHeader,
+        changes: &[Change],
+        out: &mut Outputs,
+    ) {
+        for change in changes {
+            self.tell(db, header, change, out);
+        }
     }
 
     /// Tells of a change those who watch and may read.
@@ -155,11 +174,15 @@ impl Clients {
             }));
             let frame = reported.event.encode(Some(header.zxid));
             for id in reported.conns {
-                let may_read = self.conns.get(&id).is_some_and(|conn| {
-                    let acl = reported.acl.as_deref();
-                    acl::permits(acl, perms::READ, &conn.identities, &self.settings)
-                });
-                if may_read {
+                let Some(conn) = self.conns.get(&id) else {
+                    continue;
+                };
+                let acl = reported.acl.as_deref();
+                let cost = frame.len() as u64 + cost::acl_check(acl, &conn.identities);
+                let may_read = acl::permits(acl, perms::READ, &conn.identities, &self.settings);
+                if !self.may_notify(cost, out) {
+                    self.close(id, "one transaction causes too many notifications", out);
+                } else if may_read {
                     self.send(db, id, FrameKind::Notification, frame.clone(), out);
                 }
             }
@@ -265,7 +288,9 @@ impl Clients {
         };
         let frame = match reply {
             Ok(response) => {
-                self.has_read(request, &response, out);
+                for_each_read(request, &response, |path, bytes| {
+                    self.has_read(path, bytes, out)
+                });
                 response.encode(xid, zxid)
             }
             Err(code) => encode_error(xid, zxid, code.to_wire()),

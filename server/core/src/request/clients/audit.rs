@@ -96,6 +96,7 @@ mod tests {
     use zk_wire::{SessionId, Xid};
 
     use super::super::backlog::Backlog;
+    use super::super::fairness::Deferred;
     use super::*;
 
     /// A connection with a write under way that was asked for by alice.
@@ -120,6 +121,8 @@ mod tests {
             moved: false,
             closing: false,
             held: Backlog::default(),
+            deferred: Deferred::default(),
+            behind_read: None,
             queue: [Waiting::Write { xid: Xid(1), kept }].into(),
         }
     }

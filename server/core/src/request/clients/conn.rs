@@ -9,10 +9,15 @@ use zk_wire::quorum::MoveId;
 use zk_wire::{Id, SessionId, Xid};
 
 use super::backlog::Backlog;
-use super::lease::Lease;
+use super::fairness::Deferred;
+use super::lease::{FrameKind, Lease};
 use crate::io::ConnId;
+use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
 use crate::time::Mono;
+
+/// The most identities of one connection. An ACL check compares each with each entry.
+const IDENTITIES_MAX: usize = 256;
 
 /// A write under way, as it was asked: what the next leader is asked in case it never came to be.
 #[derive(Debug)]
@@ -83,10 +88,20 @@ pub(super) struct Conn {
     /// Whether the last frame that counts has come: the end is in the queue.
     pub(super) closing: bool,
     pub(super) held: Backlog,
+    pub(super) deferred: Deferred,
     pub(super) queue: VecDeque<Waiting>,
+    /// While a large read is in progress, the frames that follow its reply. Invariant: `queue` is empty meanwhile.
+    pub(super) behind_read: Option<Vec<(FrameKind, Bytes)>>,
 }
 
 impl Conn {
+    /// Whether `ids` may be added, if all identities may have `bytes_max`.
+    pub(super) fn has_room_for(&self, ids: &[Id], bytes_max: u64) -> bool {
+        let new = ids.iter().filter(|id| !self.identities.contains(id));
+        let all: Vec<&Id> = self.identities.iter().chain(new).collect();
+        all.len() <= IDENTITIES_MAX && identities_bytes(all) <= bytes_max
+    }
+
     /// Adds identities; the same one twice is one.
     pub(super) fn add_identities(&mut self, ids: impl IntoIterator<Item = Id>) {
         for id in ids {

@@ -65,15 +65,19 @@ impl Conn {
     /// Whether the end of the session was asked for in the meantime: the leader does it for whoever
     /// asks.
     fn holds_close(&self) -> bool {
-        self.held.iter().any(|frame| {
-            matches!(
-                frame,
-                ClientFrame::Request {
-                    request: Request::CloseSession,
-                    ..
-                }
-            )
-        })
+        self.deferred
+            .frames
+            .iter()
+            .chain(self.held.iter())
+            .any(|frame| {
+                matches!(
+                    frame,
+                    ClientFrame::Request {
+                        request: Request::CloseSession,
+                        ..
+                    }
+                )
+            })
     }
 
     /// Resubmits the writes that were not committed, then the requests queued during the election.
@@ -318,6 +322,7 @@ impl Clients {
             } else {
                 self.settle_wrongly(db, id, out);
                 self.hears(id);
+                self.schedule(db, id);
                 if let Some(conn) = self.conns.get_mut(&id) {
                     released.push(conn.resume(id, &mut self.held, out));
                 }

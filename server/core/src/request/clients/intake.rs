@@ -12,13 +12,13 @@ use super::Clients;
 use super::audit::Login;
 use super::conn::{Conn, Kept, Submission, Submitted, Waiting};
 use super::lease::Lease;
-use crate::config::AuthSettings;
+use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::request::acl;
 use crate::request::auth::{self, eager};
 use crate::sasl::{Judged, Step};
-use crate::status::PeerEvent;
+use crate::status::{Oversized, PeerEvent};
 
 /// The xid of every answer to a ping.
 pub(super) const PING_XID: Xid = Xid(-2);
@@ -28,6 +28,8 @@ const NO_ZXID: i64 = 0;
 
 /// zxid of the answer to an operation that does not exist.
 const UNKNOWN_ZXID: i64 = -1;
+
+const TOO_MANY_IDENTITIES: &str = "it has too many identities, or too long ones";
 
 impl Clients {
     /// Gives a frame back if it is to be handled now; else it is kept until the session is settled or its lease
@@ -108,8 +110,29 @@ impl Clients {
         } else {
             None
         };
+        let is_oversized = matches!(&frame, ClientFrame::Request { request, .. }
+            if conn.estimator(db, &self.settings).txn_bytes(request) > self.limits.txn_bytes);
         let mut login = None;
-        let mut admitted = admit(&self.settings, conn, frame, &mut login);
+        let mut admitted = admit(&self.settings, self.limits, conn, frame, &mut login);
+        let mut oversized = None;
+        // An Apache leader would propose it.
+        if is_oversized && matches!(admitted.0, Waiting::Write { .. }) {
+            let code = ErrorCode::BadArguments;
+            admitted = (Waiting::Error { xid, code }, None);
+            oversized = Some(Oversized::Transaction);
+        } else if matches!(
+            admitted.0,
+            Waiting::Last {
+                why: TOO_MANY_IDENTITIES,
+                ..
+            }
+        ) {
+            oversized = Some(Oversized::Identities);
+        }
+        let session = conn.session;
+        out.extend(
+            oversized.map(|limit| Output::Event(PeerEvent::RequestRefused { session, limit })),
+        );
         if let Some(login) = login
             && self.auditor.on
         {
@@ -142,6 +165,7 @@ impl Clients {
 /// Gives a frame its place, and what the leader has to see of it.
 fn admit(
     settings: &AuthSettings,
+    limits: ClientLimits,
     conn: &mut Conn,
     frame: ClientFrame,
     login: &mut Option<Login>,
@@ -158,10 +182,17 @@ fn admit(
                 auth.as_deref(),
                 &conn.identities,
             );
+            let is_oversized =
+                matches!(&proven, Ok(ids) if !conn.has_room_for(ids, limits.identities_bytes));
+            let accepted = proven.clone().ok().filter(|_| !is_oversized);
             *login = Some(Login {
                 scheme,
-                proven: proven.as_ref().ok().cloned(),
+                proven: accepted,
             });
+            if is_oversized {
+                let code = ErrorCode::AuthFailed;
+                return (last(xid, NO_ZXID, code, TOO_MANY_IDENTITIES), None);
+            }
             (auth_packet(conn, xid, proven), None)
         }
         ClientFrame::Request {
@@ -178,10 +209,8 @@ fn admit(
             op: OpCode::Auth | OpCode::Sasl,
             ..
         } => {
-            *login = Some(Login {
-                scheme: None,
-                proven: None,
-            });
+            let (scheme, proven) = (None, None);
+            *login = Some(Login { scheme, proven });
             let why = "cannot read its credentials";
             (Waiting::Last { frame: None, why }, None)
         }

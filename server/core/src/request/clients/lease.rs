@@ -231,6 +231,11 @@ impl Clients {
         frame: Bytes,
         out: &mut Outputs,
     ) {
+        if self.large_reads > 0
+            && let Some(behind) = self.conns.get_mut(&id).and_then(|c| c.behind_read.as_mut())
+        {
+            return behind.push((kind, frame));
+        }
         if self.may_send(db, id, kind) {
             out.push(Output::ToClient { conn: id, frame });
             return;

@@ -10,6 +10,12 @@ use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Mono;
 use crate::watch;
 
+/// Memory of a notification on its way to the shell, beside its bytes.
+const NOTIFICATION_BYTES: u64 = 96;
+
+/// The highest cost of the notifications of one transaction, whatever the memory: some million of them.
+const NOTIFIED_COST_MAX: u64 = 512 << 20;
+
 impl Clients {
     /// Whether there is room for the watch that a request asks for, if it asks for one.
     ///
@@ -59,6 +65,27 @@ impl Clients {
             self.send(db, id, FrameKind::Notification, event.encode(None), out);
         }
         true
+    }
+
+    /// Whether the transaction that is being applied may cause one more notification of this cost. Their number is the
+    /// product of its changes and the recursive watches above them.
+    pub(super) fn may_notify(&mut self, cost: u64, out: &mut Outputs) -> bool {
+        let fits = self.notified_cost <= self.limits.replies_bytes.min(NOTIFIED_COST_MAX);
+        self.notified_cost += cost + NOTIFICATION_BYTES;
+        if !fits {
+            reached(ClientLimit::Replies, out);
+        }
+        fits
+    }
+
+    /// Removes some of the watches that closed connections have left.
+    pub(crate) fn purge_watches(&mut self) {
+        self.watches.purge();
+    }
+
+    /// Whether [`Clients::purge_watches`] has work.
+    pub(crate) fn has_watches_to_purge(&self) -> bool {
+        self.watches.has_to_purge()
     }
 
     /// One input is handled from here on.

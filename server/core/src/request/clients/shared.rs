@@ -1,8 +1,8 @@
 //! The connection's side of a shared read: whether it may have one, and the answer.
 
 use zk_wire::Xid;
-use zk_wire::client::Request;
 use zk_wire::client::response::encode_error;
+use zk_wire::client::{Request, Response};
 
 use super::Clients;
 use super::traffic::read_bytes;
@@ -11,11 +11,12 @@ use crate::db::Database;
 use crate::io::ConnId;
 use crate::namespaces::first_part;
 use crate::request::auth;
+use crate::request::cost::CHEAP_MAX;
 use crate::request::read::{Asker, read};
 use crate::time::Mono;
 
 impl Clients {
-    /// Answers a read of one node without a watch, on a connection that waits for nothing.
+    /// Answers a cheap read of one node without a watch, on a connection that waits for nothing.
     pub(crate) fn read_shared<'a>(
         &self,
         db: &Database,
@@ -35,13 +36,21 @@ impl Clients {
         let is_ready = conn.open
             && !conn.closing
             && conn.suspended.is_none()
+            && conn.deferred.frames.is_empty()
+            && conn.behind_read.is_none()
             && (conn.queue.is_empty() || self.bugs.shared_read_skips_the_queue())
             && conn
                 .lease
                 .as_ref()
                 .is_none_or(|lease| lease.is_fresh(conn.timeout_ms, now))
             && auth::is_enough(&self.settings, &conn.identities);
-        if !is_ready {
+        let estimator = conn.estimator(db, &self.settings);
+        // The size of data shows in the result, which saves a lookup.
+        let cost = match matches!(request, Request::GetData { .. }) {
+            true => estimator.check(path),
+            false => estimator.cost(request),
+        };
+        if !is_ready || cost > CHEAP_MAX {
             return None;
         }
         let asker = Asker {
@@ -51,6 +60,7 @@ impl Clients {
         };
         let zxid = db.last_applied().to_wire();
         Some(match read(db, asker, request).reply {
+            Ok(Response::Data(Some(data), _)) if data.len() as u64 > CHEAP_MAX => return None,
             Ok(response) => SharedRead {
                 reply: response.encode(xid, zxid),
                 traffic: first_part(path).map(|namespace| (namespace, read_bytes(path, &response))),

@@ -12,6 +12,9 @@ use crate::status::PeerEvent;
 /// What a read counts for the Stat, bytes (`DataTree.STAT_OVERHEAD_BYTES`).
 const STAT_BYTES: u64 = 68;
 
+/// Among this many changes, consecutive deletions in one namespace are reported together.
+const BULK_MIN: usize = 1024;
+
 fn len(bytes: usize) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
@@ -24,7 +27,7 @@ fn len_of_data(data: Option<&[u8]>) -> u64 {
     len(data.unwrap_or_default().len())
 }
 
-fn with_path_and_stat(path: &str, content: u64) -> u64 {
+pub(super) fn with_path_and_stat(path: &str, content: u64) -> u64 {
     len(path.len()) + STAT_BYTES + content
 }
 
@@ -39,9 +42,39 @@ pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
     with_path_and_stat(path, content)
 }
 
+/// Calls `each` with the path and the bytes of every node that a request has read.
+pub(super) fn for_each_read(
+    request: &Request,
+    response: &Response,
+    mut each: impl FnMut(&str, u64),
+) {
+    match (request, response) {
+        (
+            Request::Exists { path, .. }
+            | Request::GetData { path, .. }
+            | Request::GetChildren { path, .. }
+            | Request::GetChildren2 { path, .. },
+            _,
+        ) => each(path, read_bytes(path, response)),
+        (Request::MultiRead(ops), Response::MultiRead(results)) => {
+            for (op, result) in ops.iter().zip(results) {
+                let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
+                let content = match result {
+                    ReadResult::Data(data, _) => len_of_data(data.as_deref()),
+                    ReadResult::Children(names) => len_of_names(names),
+                    ReadResult::Error(_) => continue,
+                };
+                each(path, with_path_and_stat(path, content));
+            }
+        }
+        _ => {}
+    }
+}
+
 impl Clients {
     /// Tells what a transaction wrote: of each change, the lengths of path and data.
     pub(crate) fn wrote(&mut self, changes: &[Change], out: &mut Outputs) {
+        let is_bulk = changes.len() >= BULK_MIN;
         for change in changes {
             let (path, data) = match change {
                 Change::Created { path, data_len, .. } | Change::DataSet { path, data_len, .. } => {
@@ -54,42 +87,33 @@ impl Clients {
             };
             let is_top = path.rfind('/') == Some(0);
             let gone = matches!(change, Change::Deleted { .. }) && is_top;
-            out.push(Output::Event(PeerEvent::Wrote {
-                namespace: Arc::clone(&namespace),
-                bytes: len(path.len()) + data,
-            }));
+            let bytes = len(path.len()) + data;
+            match out.last_mut() {
+                // A session may have millions of ephemerals.
+                Some(Output::Event(PeerEvent::Wrote {
+                    namespace: last,
+                    bytes: sum,
+                    count,
+                })) if *last == namespace
+                    && matches!(change, Change::Deleted { .. })
+                    && is_bulk =>
+                {
+                    (*sum, *count) = (*sum + bytes, *count + 1);
+                }
+                _ => out.push(Output::Event(PeerEvent::Wrote {
+                    namespace: Arc::clone(&namespace),
+                    bytes,
+                    count: 1,
+                })),
+            }
             if gone {
                 out.push(Output::Event(PeerEvent::NamespaceGone { namespace }));
             }
         }
     }
 
-    /// Tells what was read: the lengths of path, Stat, and data or the children's names.
-    pub(super) fn has_read(&mut self, request: &Request, response: &Response, out: &mut Outputs) {
-        match (request, response) {
-            (
-                Request::Exists { path, .. }
-                | Request::GetData { path, .. }
-                | Request::GetChildren { path, .. }
-                | Request::GetChildren2 { path, .. },
-                _,
-            ) => self.has_read_one(path, read_bytes(path, response), out),
-            (Request::MultiRead(ops), Response::MultiRead(results)) => {
-                for (op, result) in ops.iter().zip(results) {
-                    let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
-                    let content = match result {
-                        ReadResult::Data(data, _) => len_of_data(data.as_deref()),
-                        ReadResult::Children(names) => len_of_names(names),
-                        ReadResult::Error(_) => continue,
-                    };
-                    self.has_read_one(path, with_path_and_stat(path, content), out);
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn has_read_one(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
+    /// Reports the bytes that were read of one node.
+    pub(super) fn has_read(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
         if let Some(namespace) = self.namespaces.of(path) {
             out.push(Output::Event(PeerEvent::Read { namespace, bytes }));
         }

@@ -9,9 +9,9 @@ use zk_wire::data::perms;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::{Prep, is_ephemeral, split};
-use crate::db::{container_owner, is_valid, ttl_owner};
+use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
 use crate::request::outstanding::FutureNode;
-use crate::request::{acl, quota};
+use crate::request::{acl, cost, quota};
 
 /// The longest time to live: what the five low bytes of an owner hold.
 pub(super) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
@@ -111,6 +111,10 @@ impl Prep<'_> {
         create: CreateTxn,
     ) -> TxnBody {
         let (zxid, parent_cversion) = (self.asker.zxid, create.parent_cversion);
+        if let Some(subtree) = recounted_by(&create.path) {
+            self.work += (self.db.descendants(subtree) + self.out.len()) * cost::ENTRY;
+        }
+        let before = parent.stat;
         parent.children += 1;
         parent.counter = parent_cversion;
         // After 2^31-1 creations this stands still, and with it the time of the last one; names go on
@@ -119,7 +123,7 @@ impl Prep<'_> {
             parent.stat.cversion = parent_cversion;
             parent.stat.pzxid = zxid.to_wire();
         }
-        self.out.set(parent_path, zxid, parent);
+        self.out.set_stat(parent_path, zxid, parent, &before);
         let acl = create.acl.as_deref().map(Arc::from);
         let node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
         self.out.set(&create.path, zxid, node);

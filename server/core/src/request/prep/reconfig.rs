@@ -7,6 +7,7 @@ use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::data::perms;
+use zk_wire::election::MESSAGE_LEN_MAX;
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 use zk_wire::txn::TxnBody;
 use zk_wire::{DecodeError, Sid};
@@ -17,6 +18,9 @@ use crate::status::PeerEvent;
 
 /// Letters of a reason that are reported: a client may send a million of them.
 const WHY_MAX: usize = 300;
+
+/// The longest config. Each vote carries it.
+const CONFIG_LEN_MAX: u64 = MESSAGE_LEN_MAX as u64 / 2;
 
 /// How a server is written whom a request brings in.
 const JOINING: &str =
@@ -113,7 +117,7 @@ impl Prep<'_> {
         self.require(&node, perms::WRITE).map_err(fails)?;
         let zxid = self.asker.zxid;
         next.version = zxid.to_wire();
-        let data = Some(Bytes::from(next.to_text()));
+        let data = Some(bounded_text(&next, self.asker.cfg.limits.txn_bytes)?);
         node.data.clone_from(&data);
         node.stat.version = -1;
         node.stat.mzxid = zxid.to_wire();
@@ -126,6 +130,17 @@ impl Prep<'_> {
             reconfig: true,
         })
     }
+}
+
+/// The text of a config, if it fits into a vote and into a transaction of `txn_bytes`.
+fn bounded_text(config: &Membership, txn_bytes: u64) -> Result<Bytes, Refusal> {
+    let (text, len_max) = (config.to_text(), CONFIG_LEN_MAX.min(txn_bytes / 2));
+    if text.len() as u64 > len_max {
+        return Err(bad(format!(
+            "the list of members would exceed {len_max} bytes"
+        )));
+    }
+    Ok(text.into())
 }
 
 fn number(text: &str) -> Result<Sid, Refusal> {

@@ -9,13 +9,18 @@ use super::create::TTL_MAX_MS;
 use super::{Prep, is_ephemeral, split};
 use crate::db::{CONFIG_PATH, is_valid};
 use crate::request::acl;
+use crate::request::cost::TXN_FRAME_BYTES;
 use crate::request::outstanding::FutureNode;
+use crate::status::Oversized;
 
 impl Prep<'_> {
     pub(super) fn restore(&mut self, body: &TxnBody) -> Result<TxnBody, ErrorCode> {
         self.asker.session_check.write?;
         if !acl::is_super(self.asker.auth) {
             return Err(ErrorCode::NoAuth);
+        }
+        if TXN_FRAME_BYTES + body.encoded_len() as u64 > self.asker.cfg.limits.txn_bytes {
+            return Err(self.refuse(Oversized::Transaction));
         }
         // Apache's servers cannot apply this one within a multi.
         if let TxnBody::SetAcl { path, acl, version } = body {

@@ -89,7 +89,9 @@ impl Bench {
             ensemble: &ensemble,
             synced: &[Sid(1), Sid(2)],
         };
-        let body = prepare(&self.db, &mut self.out, asker, &write);
+        let Prepared::Noted(body) = prepare(&self.db, &mut self.out, asker, &write) else {
+            panic!("too many ephemerals to list");
+        };
         let header = TxnHeader {
             session: SessionId(session),
             xid: Xid(0),

@@ -1,6 +1,6 @@
 //! Broadcast: proposals, acknowledgements, commits; what is asked comes from `requests`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use zk_wire::client::Request;
@@ -20,7 +20,7 @@ use crate::local::disk::After;
 use crate::local::{Local, ends_session};
 use crate::request::clients::Returning;
 use crate::request::outstanding::Outstanding;
-use crate::request::prep::{Asker, Write, prepare};
+use crate::request::prep::{Asker, Prepared, Write, prepare};
 use crate::session::{LocalView, SessionCheck, SessionTracker};
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
@@ -28,6 +28,9 @@ use crate::zab::serve_learners::commit_packet;
 
 /// Proposals whose time is remembered for each follower, of those that go out within `syncLimit`.
 const NOTES_PER_SYNC_LIMIT: u64 = 32;
+
+/// One input commits no further proposal once it has this many outputs. Each commit may notify every connection.
+const OUTPUTS_MAX: usize = 16_384;
 
 /// Who waits for a sync.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +40,16 @@ pub(super) enum Syncing {
     /// A session that came back to this server, until what its earlier connections had asked is
     /// applied or refused.
     Session(Returning),
+}
+
+impl Syncing {
+    /// The link on which the sync came.
+    pub(super) fn link(self) -> Option<LinkId> {
+        match self {
+            Self::Learner(link) => Some(link),
+            Self::Client(_) | Self::Session(_) => None,
+        }
+    }
 }
 
 /// State of an established leader.
@@ -50,6 +63,14 @@ pub(crate) struct Broadcast {
     pub(super) outstanding: Outstanding,
     /// Invariant: the transactions after `committed` up to `last`, in order and without gaps.
     proposals: VecDeque<Entry>,
+    /// Invariant: the bytes of `proposals`.
+    proposed_bytes: u64,
+    /// Whether the last proposal is an unlisted closeSession. Nothing can be prepared until it is applied.
+    awaits_close: bool,
+    /// Whether a quorum has acknowledged the oldest proposal, and its commit is left for the next input.
+    pub(super) has_commits_left: bool,
+    /// The expired sessions whose close is not committed.
+    pub(super) expiring: BTreeSet<SessionId>,
     /// What each voter has acknowledged; acknowledging one acknowledges all before it. Invariant: it came on the voter's
     /// current link, so no TRUNC or SNAP can have removed it.
     acked: BTreeMap<Sid, Zxid>,
@@ -78,6 +99,10 @@ impl Broadcast {
             committed: last,
             outstanding: Outstanding::new(local.db.digest()),
             proposals: VecDeque::new(),
+            proposed_bytes: 0,
+            awaits_close: false,
+            has_commits_left: false,
+            expiring: BTreeSet::new(),
             acked: BTreeMap::new(),
             sessions,
             syncs: VecDeque::new(),
@@ -136,14 +161,15 @@ impl Broadcast {
         self.proposals.len() as u64
     }
 
-    /// When sessions expire or the container manager goes on, whichever is first.
+    /// Whether another write may be proposed, if `bytes_max` may be uncommitted.
+    pub(super) fn has_room(&self, bytes_max: u64) -> bool {
+        !self.awaits_close && self.proposed_bytes <= bytes_max
+    }
+
+    /// When the container manager goes on, or a deposed leader gives up.
     pub(super) fn deadline(&self) -> Mono {
         let cleanup = self.cleanup.deadline();
-        let sessions = self.sessions.next_deadline();
-        [sessions, self.deposed_until]
-            .into_iter()
-            .flatten()
-            .fold(cleanup, Mono::min)
+        self.deposed_until.map_or(cleanup, |at| at.min(cleanup))
     }
 
     /// Proposals that a learner that joins now has to get.
@@ -192,6 +218,16 @@ impl Broadcast {
         self.proposals.into()
     }
 
+    /// Forgets the outstanding changes up to `zxid`, which is applied. Returns their number.
+    fn applied(&mut self, zxid: Zxid, local: &Local) -> u64 {
+        let before = self.outstanding.len();
+        self.outstanding.applied(zxid);
+        if zxid == self.last && std::mem::take(&mut self.awaits_close) {
+            self.outstanding = Outstanding::new(local.db.digest());
+        }
+        before.saturating_sub(self.outstanding.len())
+    }
+
     /// Whether a quorum has the oldest proposal on disk.
     fn head_is_committed(&self, local: &Local, me: Sid) -> bool {
         if self.deposed_until.is_some() {
@@ -215,16 +251,13 @@ impl Broadcast {
 impl Leading {
     /// Turns a request into a proposal.
     #[expect(clippy::too_many_lines, reason = "one step after the other")]
-    pub(super) fn propose(
+    pub(super) fn propose_now(
         &mut self,
         ask: Ask,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let Some(ask) = self.hold_ask(ask, local, now) else {
-            return Ok(());
-        };
         let standalone = self.standalone;
         let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &ask.write {
             self.synced().collect()
@@ -267,7 +300,16 @@ impl Leading {
             synced: &synced,
         };
         let before = b.outstanding.len();
-        let body = prepare(&local.db, &mut b.outstanding, asker, &write);
+        let body = match prepare(&local.db, &mut b.outstanding, asker, &write) {
+            Prepared::Noted(body) => body,
+            Prepared::UnlistedClose => {
+                b.awaits_close = true;
+                // Apache reads the count of the list unless its own setting says that there is none.
+                TxnBody::CloseSession {
+                    paths: Some(Vec::new()),
+                }
+            }
+        };
         let count = b.outstanding.len().saturating_sub(before);
         out.push(Output::Event(PeerEvent::ChangesProposed { count }));
         let over_quota = b.outstanding.take_over_quota().into_iter();
@@ -275,7 +317,8 @@ impl Leading {
             over_quota.map(|namespace| Output::Event(PeerEvent::QuotaExceeded { namespace })),
         );
         out.extend(b.outstanding.take_refused().map(Output::Event));
-        let digest = (!matches!(body, TxnBody::Error { .. })).then(|| b.outstanding.digest());
+        let has_digest = !matches!(body, TxnBody::Error { .. }) && !b.awaits_close;
+        let digest = has_digest.then(|| b.outstanding.digest());
         let header = TxnHeader {
             session: ask.session,
             xid: ask.xid,
@@ -309,6 +352,7 @@ impl Leading {
         if let Some(next) = config_of(&entry) {
             local.see_config(next, out);
         }
+        b.proposed_bytes += entry.raw.len() as u64;
         b.proposals.push_back(entry);
         if local.cfg.bugs.ack_before_durable() {
             return self.acked(self.me, zxid, local, now, out);
@@ -337,7 +381,7 @@ impl Leading {
         self.commit_what_can_be(local, now, out)
     }
 
-    fn commit_what_can_be(
+    pub(super) fn commit_what_can_be(
         &mut self,
         local: &mut Local,
         now: Now,
@@ -347,10 +391,12 @@ impl Leading {
         let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
         };
-        while b.head_is_committed(local, me) {
-            let Some(entry) = b.proposals.pop_front() else {
-                break;
-            };
+        let outputs_max = out.len() + OUTPUTS_MAX;
+        while out.len() < outputs_max
+            && b.head_is_committed(local, me)
+            && let Some(entry) = b.proposals.pop_front()
+        {
+            b.proposed_bytes -= entry.raw.len() as u64;
             let zxid = entry.zxid();
             assert!(
                 zxid > b.committed,
@@ -376,6 +422,7 @@ impl Leading {
             }
             if ends_session(&entry) {
                 b.sessions.remove(entry.txn.header.session);
+                b.expiring.remove(&entry.txn.header.session);
             }
             if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
                 // Its client hears of it only now, however long this took.
@@ -383,9 +430,7 @@ impl Leading {
                 b.sessions.touch(session, timeout_ms, now.mono);
             }
             local.apply_committed(&entry, out);
-            let before = b.outstanding.len();
-            b.outstanding.applied(zxid);
-            let count = before.saturating_sub(b.outstanding.len());
+            let count = b.applied(zxid, local);
             out.push(Output::Event(PeerEvent::ChangesApplied { count }));
             if let Some((next, leader)) = next
                 && local.activate_config(next, Some((leader, zxid)), now, out)
@@ -399,9 +444,10 @@ impl Leading {
                 answer_sync(who, b, local, now, out);
             }
         }
+        b.has_commits_left = out.len() >= outputs_max;
         local.last_served = now.mono;
         if b.deposed_until.is_some() {
-            self.check_quorum(local)?;
+            self.check_quorum(local, out)?;
         }
         self.continue_transfer(local, out)
     }
@@ -415,27 +461,17 @@ impl Leading {
         b.deposed_until.is_some()
     }
 
-    /// Answers a sync when the leadership is confirmed and all earlier requests are committed, including those that
-    /// wait for a leadership transfer.
-    pub(super) fn sync(
+    /// Answers a sync when the leadership is confirmed and all earlier proposals are committed.
+    pub(super) fn sync_now(
         &mut self,
         who: Syncing,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        if self.serves_nobody() {
-            return Ok(());
+    ) {
+        if !self.serves_nobody() {
+            self.confirm(Confirmed::Sync(who), who.link(), local, now, out);
         }
-        let Some(who) = self.hold_sync(who) else {
-            return Ok(());
-        };
-        let from = match who {
-            Syncing::Learner(link) => Some(link),
-            Syncing::Client(_) | Syncing::Session(_) => None,
-        };
-        self.confirm(Confirmed::Sync(who), from, local, now, out);
-        Ok(())
     }
 }
 

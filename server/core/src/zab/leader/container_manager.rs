@@ -16,10 +16,15 @@ use crate::time::{Mono, Now};
 
 const MINUTE_MS: u64 = 60_000;
 
+/// Nodes that one input examines at most.
+const SEARCHED_AT_ONCE: usize = 1024;
+
 /// When to search, and what was found.
 #[derive(Debug)]
 pub(super) struct ContainerManager {
     search_at: Mono,
+    /// The path at which the search in progress continues.
+    cursor: Option<String>,
     found: VecDeque<String>,
     delete_at: Mono,
 }
@@ -29,6 +34,7 @@ impl ContainerManager {
     pub(super) fn new(kinds: &NodeKinds, now: Mono) -> Self {
         Self {
             search_at: now.plus(interval_ms(kinds)),
+            cursor: None,
             found: VecDeque::new(),
             delete_at: now,
         }
@@ -36,25 +42,39 @@ impl ContainerManager {
 
     /// When there is something to do.
     pub(super) fn deadline(&self) -> Mono {
-        if self.found.is_empty() {
+        if self.found.is_empty() && self.cursor.is_none() {
             self.search_at
         } else {
             self.delete_at
         }
     }
 
-    /// A node whose turn it is.
-    fn next(&mut self, db: &Database, kinds: &NodeKinds, now: Now) -> Option<String> {
-        if self.found.is_empty() && self.search_at <= now.mono {
+    /// Continues the search, or begins one, once the nodes that were found so far are handled.
+    fn search(&mut self, db: &Database, kinds: &NodeKinds, now: Now) {
+        if !self.found.is_empty() {
+            return;
+        }
+        if self.cursor.is_none() && self.search_at <= now.mono {
             self.search_at = now.mono.plus(interval_ms(kinds));
             self.delete_at = now.mono;
-            self.found.extend(db.containers_and_ttls().filter(|path| {
+            self.cursor = Some(String::new());
+        }
+        let Some(first) = self.cursor.take() else {
+            return;
+        };
+        let mut paths = db.containers_and_ttls(&first);
+        self.found
+            .extend(paths.by_ref().take(SEARCHED_AT_ONCE).filter(|path| {
                 db.node(path).is_some_and(|node| {
                     let (stat, children) = (&node.head.stat, node.head.child_count());
                     has_served(stat, children, kinds, now.wall_ms)
                 })
             }));
-        }
+        self.cursor = paths.next();
+    }
+
+    /// A node whose turn it is.
+    fn next(&mut self, kinds: &NodeKinds, now: Now) -> Option<String> {
         if self.delete_at > now.mono {
             return None;
         }
@@ -94,12 +114,15 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
+        if let Stage::Broadcast(b) = &mut self.stage {
+            b.cleanup.search(&local.db, &local.cfg.kinds, now);
+        }
         loop {
             let Stage::Broadcast(b) = &mut self.stage else {
                 return Ok(());
             };
             let kinds = local.cfg.kinds;
-            let Some(path) = b.cleanup.next(&local.db, &kinds, now) else {
+            let Some(path) = b.cleanup.next(&kinds, now) else {
                 return Ok(());
             };
             let due = b

@@ -22,7 +22,7 @@ impl Leading {
     }
 
     /// Says that this leader is there, and gives up on learners that are lost.
-    pub(super) fn beat(&mut self, local: &Local, out: &mut Outputs) -> Result<(), RoleOver> {
+    pub(super) fn beat(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
         self.beat_at = local.awake.next_turn();
         let mut lost = Vec::new();
         for (id, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
@@ -39,6 +39,6 @@ impl Leading {
             let why = "no heartbeat within quorate.heartbeat.timeoutMs".to_owned();
             self.drop_link(id, why, out);
         }
-        self.check_quorum(local)
+        self.check_quorum(local, out)
     }
 }

@@ -12,6 +12,7 @@ use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::request::clients::{Returning, Submission, Submitted};
+use crate::request::cost::{CHANGE, INPUT_BUDGET, capped_sum};
 use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::status::PeerEvent;
@@ -66,7 +67,8 @@ impl Leading {
             Submitted::Undecodable(..) => Write::Refused(ErrorCode::MarshallingError),
             Submitted::Close => Write::CloseSession,
             Submitted::Sync(_) => {
-                return self.sync(Syncing::Client(conn), local, now, out);
+                self.sync(Syncing::Client(conn), local, now, out);
+                return Ok(());
             }
         };
         let ask = Ask {
@@ -101,9 +103,9 @@ impl Leading {
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
+    ) {
         if self.serves_nobody() {
-            return Ok(());
+            return;
         }
         let valid = self.move_session((who.session, who.timeout_ms), Owner::Here, local, now, out);
         let move_id = local.moves.latest(who.session);
@@ -113,7 +115,6 @@ impl Leading {
             return self.sync(Syncing::Session(who), local, now, out);
         }
         local.settle_session(who.conn, valid, out);
-        Ok(())
     }
 
     /// The same for a session that only this server knows.
@@ -123,8 +124,8 @@ impl Leading {
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        self.sync(Syncing::Session(who), local, now, out)
+    ) {
+        self.sync(Syncing::Session(who), local, now, out);
     }
 
     /// A sign of life of a session; false when it is gone or closing.
@@ -148,21 +149,36 @@ impl Leading {
         broadcast.is_some_and(|b| b.sessions.has_moved(session, Owner::Here))
     }
 
-    /// Ends the sessions whose time is over.
+    /// When the next sessions may expire. After a pause of this process, the touches that arrived meanwhile come first.
+    /// During a leadership transfer none do: the next leader counts anew.
+    pub(super) fn expiry_deadline(&self, local: &Local) -> Option<Mono> {
+        let b = self.stage.broadcast()?;
+        let may_expire = self.transfer.is_none() && b.expiring.is_empty();
+        let at = b.sessions.next_deadline().filter(|_| may_expire)?;
+        Some(local.awake.judgement(at))
+    }
+
+    /// Closes one batch of the sessions whose time is over. The next batch waits until this one is committed.
     pub(super) fn expire_sessions(
         &mut self,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let Stage::Broadcast(b) = &mut self.stage else {
-            return Ok(());
-        };
-        if self.transfer.is_some() {
-            // The next leader counts anew.
+        if self.expiry_deadline(local).is_none_or(|at| at > now.mono) {
             return Ok(());
         }
-        for session in b.sessions.take_expired(now.mono) {
+        let mut spent = 0;
+        while spent < 2 * INPUT_BUDGET
+            && let Stage::Broadcast(b) = &mut self.stage
+            && let Some(session) = b.sessions.pop_expired(now.mono)
+        {
+            let ephemerals = local
+                .db
+                .ephemeral_path_lens(session)
+                .map(|len| CHANGE + len as u64);
+            spent += CHANGE + capped_sum(ephemerals, 2 * INPUT_BUDGET);
+            b.expiring.insert(session);
             out.push(Output::Event(PeerEvent::SessionExpired { session }));
             let ask = Ask::own(session, Write::CloseSession);
             self.propose(ask, local, now, out)?;
@@ -297,7 +313,8 @@ impl Leading {
         } = request;
         let write = match OpCode::from_wire(op) {
             Some(OpCode::Sync) => {
-                return self.sync(Syncing::Learner(id), local, now, out);
+                self.sync(Syncing::Learner(id), local, now, out);
+                return Ok(());
             }
             Some(OpCode::CloseSession) => Write::CloseSession,
             Some(OpCode::CreateSession) => {

@@ -15,14 +15,11 @@
 //! up. Where the servers that know this are no quorum, the next election is steered instead: this
 //! server votes for its successor with a history longer than any real one (section 12.4).
 
-use std::collections::VecDeque;
-
 use zk_wire::quorum::{Packet, Transfer as Step};
 use zk_wire::{Sid, Zxid};
 
-use super::broadcast::Syncing;
+use super::backlog::Backlog;
 use super::link::LinkState;
-use super::requests::Ask;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -49,15 +46,6 @@ pub(super) struct Transfer {
     cause: ElectionCause,
     deadline: Mono,
     progress: Progress,
-    /// What came meanwhile, in order.
-    held: VecDeque<Held>,
-}
-
-/// What waits for the outcome.
-#[derive(Debug)]
-enum Held {
-    Ask(Box<Ask>),
-    Sync(Syncing),
 }
 
 impl Transfer {
@@ -133,34 +121,8 @@ impl Leading {
             cause,
             deadline: now.mono.plus(patience_ms),
             progress: Progress::Finishing,
-            held: VecDeque::new(),
         });
         Ok(self.continue_transfer(local, out))
-    }
-
-    /// Keeps a request until the leadership transfer has succeeded or failed; gives it back when there is
-    /// none. A session that is to begin lives from here on: what its client asks next must find it.
-    pub(super) fn hold_ask(&mut self, ask: Ask, local: &Local, now: Now) -> Option<Ask> {
-        let goes_on = local.cfg.bugs.proposes_during_transfer();
-        let Some(transfer) = self.transfer.as_mut().filter(|_| !goes_on) else {
-            return Some(ask);
-        };
-        if let Stage::Broadcast(b) = &mut self.stage {
-            b.begin_session(&ask, now);
-        }
-        transfer.held.push_back(Held::Ask(Box::new(ask)));
-        None
-    }
-
-    /// Keeps a sync behind the requests that wait; gives it back when there are none.
-    pub(super) fn hold_sync(&mut self, who: Syncing) -> Option<Syncing> {
-        match self.transfer.as_mut().filter(|h| !h.held.is_empty()) {
-            Some(transfer) => {
-                transfer.held.push_back(Held::Sync(who));
-                None
-            }
-            None => Some(who),
-        }
     }
 
     /// Something was committed or acknowledged: is it time to offer?
@@ -299,23 +261,17 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let Some(transfer) = self.transfer.take() else {
+        if self.transfer.take().is_none() {
             return Ok(());
-        };
+        }
         out.push(Output::Event(PeerEvent::TransferFailed { why }));
         if local.worth.outvoted {
             return Err(RoleOver("its data differs from that of a quorum".into()));
         }
         if local.cfg.bugs.failed_transfer_drops_requests() {
-            return Ok(());
+            self.backlog = Backlog::default();
         }
-        for held in transfer.held {
-            match held {
-                Held::Ask(ask) => self.propose(*ask, local, now, out)?,
-                Held::Sync(who) => self.sync(who, local, now, out)?,
-            }
-        }
-        Ok(())
+        self.work_off(local, now, out)
     }
 
     /// Gives up a leadership transfer that takes too long, whose successor is gone, or for which too much
@@ -340,7 +296,7 @@ impl Leading {
             "the chosen server disconnected"
         } else if transfer.deadline <= now.mono {
             "it takes too long"
-        } else if transfer.held.len() > HELD_MAX {
+        } else if self.backlog.len() > HELD_MAX {
             "too many requests are waiting for it"
         } else {
             return Ok(());

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{Comparison, ForwardedRequest, Packet, Transfer, probe_round};
+use zk_wire::quorum::{
+    Comparison, ForwardedRequest, Packet, SESSIONS_PER_PACKET, Transfer, probe_round,
+};
 use zk_wire::txn::TxnBody;
 use zk_wire::{SessionId, Sid, Xid, Zxid};
 
@@ -36,6 +38,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         local.last_served = now.mono;
+        self.check_disk(local, out)?;
         match packet {
             Packet::Proposal { txn, .. } if !self.observer => {
                 self.log_proposal(decode(txn)?, local, out)
@@ -63,11 +66,7 @@ impl Learner {
                     self.ping_observers(local, now, out);
                     touched.extend(std::mem::take(&mut self.touched));
                 }
-                let packet = Packet::PingReply { zxid, touched };
-                out.push(Output::ToLink {
-                    link: self.link,
-                    packet,
-                });
+                self.answer_ping(zxid, touched, out);
                 Ok(())
             }
             Packet::Revalidated { session, valid } => {
@@ -92,6 +91,35 @@ impl Learner {
             // As Apache does: what this server does not know is no reason to part.
             _ => Ok(()),
         }
+    }
+
+    /// Sends the reply to a ping. Touches that do not fit go ahead, in replies to no ping.
+    fn answer_ping(&self, zxid: Zxid, mut touched: Vec<(SessionId, i32)>, out: &mut Outputs) {
+        let link = self.link;
+        while touched.len() > SESSIONS_PER_PACKET {
+            let (zxid, touched) = (
+                Zxid::ZERO,
+                touched.split_off(touched.len() - SESSIONS_PER_PACKET),
+            );
+            let packet = Packet::PingReply { zxid, touched };
+            out.push(Output::ToLink { link, packet });
+        }
+        let packet = Packet::PingReply { zxid, touched };
+        out.push(Output::ToLink { link, packet });
+    }
+
+    /// Leaves the leader if the backlog of the disk is too large, and the quorum does not wait for it. The server joins
+    /// again when its disk has caught up.
+    fn check_disk(&self, local: &Local, out: &mut Outputs) -> Result<(), RoleOver> {
+        let is_committed = |zxid| zxid <= local.db.last_applied();
+        if local.disk.backlog_bytes() <= local.cfg.limits.disk_backlog_bytes
+            || !local.disk.oldest_append().is_some_and(is_committed)
+        {
+            return Ok(());
+        }
+        let state = self.state();
+        out.push(Output::Event(PeerEvent::DiskTooSlow { state }));
+        Err(RoleOver("its disk is too far behind".into()))
     }
 
     /// The leader transfers the leadership: to this server, if it has everything and all of it is

@@ -73,12 +73,22 @@ impl Cluster {
         conn: ConnId,
         requests: impl IntoIterator<Item = (i32, Request)>,
     ) {
+        self.begin_to_send(sid, conn, requests);
+        self.settle();
+    }
+
+    /// The same, but nothing becomes of them yet.
+    pub(crate) fn begin_to_send(
+        &mut self,
+        sid: i64,
+        conn: ConnId,
+        requests: impl IntoIterator<Item = (i32, Request)>,
+    ) {
         for (xid, request) in requests {
             let frame = request.encode_with_header(Xid(xid));
             let frame = ClientFrame::decode(frame, 1 << 20).unwrap();
             self.give(Sid(sid), Input::ClientFrame { conn, frame });
         }
-        self.settle();
     }
 
     /// Sends a request and goes on only until somebody has said `until`.

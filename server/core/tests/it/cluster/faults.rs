@@ -62,6 +62,18 @@ impl Cluster {
         self.links.iter().any(|link| link.0 == Sid(learner))
     }
 
+    /// The disk of a server completes nothing from now on.
+    pub(crate) fn hang_disk(&mut self, sid: i64) {
+        self.hung_disks.insert(Sid(sid), Vec::new());
+    }
+
+    /// The disk completes what has waited.
+    pub(crate) fn heal_disk(&mut self, sid: i64) {
+        for (seq, op) in self.hung_disks.remove(&Sid(sid)).unwrap() {
+            self.write(Sid(sid), seq, op);
+        }
+    }
+
     /// A server that stopped loses its disk.
     pub(crate) fn wipe(&mut self, sid: i64) {
         self.members.get_mut(&Sid(sid)).unwrap().disk = Disk::default();

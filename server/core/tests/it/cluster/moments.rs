@@ -29,6 +29,16 @@ impl Cluster {
         self.queue.front().map(|(to, input)| (to.0, input))
     }
 
+    /// Takes the next input out of the queue, for [`Cluster::deliver`].
+    pub(crate) fn withhold_next(&mut self) -> (Sid, Input) {
+        self.queue.pop_front().unwrap()
+    }
+
+    /// Delivers an input that was withheld.
+    pub(crate) fn deliver(&mut self, (to, input): (Sid, Input)) {
+        self.give(to, input);
+    }
+
     /// Lets things happen, one by one, until `is_it` says that the moment has come.
     #[track_caller]
     pub(crate) fn run_until(&mut self, is_it: impl Fn(&Self) -> bool) {

@@ -416,7 +416,7 @@ pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
         "closeSessionTxn.enabled",
         Prefixed,
         "true",
-        "the transaction always has the paths",
+        "the transaction has the paths unless they are too many",
     ),
     (
         "connectToLearnerMasterLimit",

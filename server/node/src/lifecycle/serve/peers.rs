@@ -11,6 +11,7 @@ use super::ServeError;
 use crate::config::{Mode, Settings};
 use crate::context::ServerContext;
 use crate::driver::router::PeerPorts;
+use crate::lifecycle::memory::Shares;
 use crate::lifecycle::shutdown::{self, exit_code};
 use crate::net::connect;
 use crate::net::door::Door;
@@ -58,36 +59,37 @@ pub(super) fn ports(
         door: door("election port"),
     };
     let field_len_max = quorum_port::field_len_max(settings.limits.jute_maxbuffer);
+    let link_bytes = Shares::here(&settings.limits.memory).link_bytes;
+    let queue_bytes_max = usize::try_from(link_bytes).unwrap_or(usize::MAX);
     let listen_all = settings.quorum_listen_all;
     let line = configs.committed.servers.get(&sid).or(joining)?.clone();
     let own = |places: &[HostPort]| members::bind_of(places, listen_all);
     let silence_max = settings.multi_address.silence_max;
-    let leader = LeaderPort {
-        name: "quorum port",
-        bind_pause: quorum_port::QUORUM_BIND_PAUSE,
-        bind: own(&line.quorum_places()),
+    let port = |name, bind_pause, places: &[HostPort]| LeaderPort {
+        name,
+        bind_pause,
+        bind: own(places),
         field_len_max,
+        queue_bytes_max,
         security: security.clone(),
         auth: auth.clone(),
-        door: door("quorum port"),
+        door: door(name),
         closing: context.metrics.link_closing.clone(),
         to_core: to_core.clone(),
     };
+    let leader = port(
+        "quorum port",
+        quorum_port::QUORUM_BIND_PAUSE,
+        &line.quorum_places(),
+    );
     let leader = LeaderSide::new(runtime.clone(), leader);
-    let master = settings.observer_master_port.map(|port| {
-        let bind = own(&line.places_of(port));
-        let master = LeaderPort {
-            name: "observerMasterPort",
-            bind_pause: quorum_port::OBSERVER_BIND_PAUSE,
-            bind,
-            field_len_max,
-            security: security.clone(),
-            auth: auth.clone(),
-            door: door("observerMasterPort"),
-            closing: context.metrics.link_closing.clone(),
-            to_core: to_core.clone(),
-        };
-        (port, leader.beside(master))
+    let master = settings.observer_master_port.map(|number| {
+        let master = port(
+            "observerMasterPort",
+            quorum_port::OBSERVER_BIND_PAUSE,
+            &line.places_of(number),
+        );
+        (number, leader.beside(master))
     });
     Some(PeerPorts {
         sid,
@@ -102,7 +104,8 @@ pub(super) fn ports(
             runtime: runtime.clone(),
             retry_delay: settings.leader_connect_delay,
             answer_max: silence_max.unwrap_or(connect::ANSWER_MAX),
-            field_len_max,
+            field_len_max: quorum_port::leader_field_len_max(settings.limits.jute_maxbuffer),
+            queue_bytes_max,
             security,
             auth,
             closing: context.metrics.link_closing.clone(),

@@ -16,7 +16,7 @@ use tracing::debug;
 use zk_core::{Input, LinkId};
 use zk_wire::quorum::{From, Packet};
 
-use super::{LINK_QUEUE_MAX_BYTES, carry, next_of_link, next_packet, part};
+use super::{Intake, carry, next_of_link, next_packet, part};
 use crate::config::BindAddress;
 use crate::net::door::Door;
 use crate::net::listen::{between_servers, listen};
@@ -56,6 +56,8 @@ pub struct LeaderPort {
     pub bind: Vec<BindAddress>,
     /// Bound of a packet's field.
     pub field_len_max: usize,
+    /// Bound of the packets that wait for one learner.
+    pub queue_bytes_max: usize,
     /// Whether and how connections are secured.
     pub security: PeerSecurity,
     /// Whether and how learners prove who they are.
@@ -247,7 +249,7 @@ async fn serve(
         first,
         mut buf,
     } = learner;
-    let outbox = Arc::new(Outbox::new(LINK_QUEUE_MAX_BYTES));
+    let outbox = Arc::new(Outbox::new(port.queue_bytes_max));
     outbox.connect(direct);
     let read = async {
         let accepted = PeerMessage::LinkAccepted {
@@ -257,15 +259,14 @@ async fn serve(
         if port.to_core.send(accepted).await.is_err() {
             return "shutting down".into();
         }
-        let mut packet = first;
+        let (mut packet, mut intake) = (first, Intake::new(link, &port.to_core));
         loop {
             let input = Input::LearnerPacket { link, packet };
             if port.to_core.send(PeerMessage::Input(input)).await.is_err() {
                 return "shutting down".into();
             }
-            let of_link = (link, &port.to_core);
             let next = next_of_link(
-                of_link,
+                &mut intake,
                 &mut reader,
                 &mut buf,
                 From::Learner,

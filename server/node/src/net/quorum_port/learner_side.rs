@@ -13,7 +13,7 @@ use zk_core::{Input, LinkId};
 use zk_wire::membership::HostPort;
 use zk_wire::quorum::{From, Packet};
 
-use super::{Activity, LINK_QUEUE_MAX_BYTES, carry, next_of_link, part, snapshot};
+use super::{Activity, Intake, carry, next_of_link, part, snapshot};
 use crate::net::connect;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
@@ -69,6 +69,8 @@ pub struct LearnerSide {
     pub answer_max: Duration,
     /// Bound of a packet's field.
     pub field_len_max: usize,
+    /// Bound of the packets that wait for the leader.
+    pub queue_bytes_max: usize,
     /// Whether and how connections are secured.
     pub security: PeerSecurity,
     /// Whether and how this server proves who it is.
@@ -89,7 +91,7 @@ impl LearnerSide {
     /// Begins to connect; the queue is there at once, so that the core may close what it dials.
     #[must_use]
     pub fn dial(&self, dial: Dial) -> Arc<Outbox> {
-        let outbox = Arc::new(Outbox::new(LINK_QUEUE_MAX_BYTES));
+        let outbox = Arc::new(Outbox::new(self.queue_bytes_max));
         let (side, queue) = (self.clone(), outbox.clone());
         self.runtime.spawn(async move {
             let link = dial.link;
@@ -199,10 +201,15 @@ impl LearnerSide {
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {
         self.send(Input::LeaderConnected { link }).await?;
-        let mut buf = BytesMut::new();
+        let (mut buf, mut intake) = (BytesMut::new(), Intake::new(link, &self.to_core));
         loop {
-            let of_link = (link, &self.to_core);
-            let next = next_of_link(of_link, reader, &mut buf, From::Leader, self.field_len_max);
+            let next = next_of_link(
+                &mut intake,
+                reader,
+                &mut buf,
+                From::Leader,
+                self.field_len_max,
+            );
             let packet = next.await?;
             let input = if let Packet::Snap(zxid) = packet {
                 let activity = Activity::new(link, self.to_core.clone());
@@ -231,6 +238,7 @@ mod tests {
             retry_delay: Duration::from_millis(10),
             answer_max: connect::ANSWER_MAX,
             field_len_max: 4096,
+            queue_bytes_max: 1 << 20,
             security: PeerSecurity::default(),
             auth: PeerAuth::default(),
             closing: Arc::default(),

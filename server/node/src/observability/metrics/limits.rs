@@ -23,6 +23,14 @@ pub enum Limit {
     Throttle,
     /// `jute.maxbuffer`: a connection closes.
     RequestSize,
+    /// `jute.maxbuffer` and its `extrasize`: a write is refused.
+    TransactionSize,
+    /// `quorate.replies.bytesMax`, for one reply: a read is refused.
+    ReplySize,
+    /// ACL checks and quota recounts of one multi: it is refused.
+    RequestWork,
+    /// Identities of one connection: it closes.
+    Identities,
     /// `largeRequestMaxBytes`: a connection closes.
     LargeRequests,
     /// Replies that a client does not read: its connection closes.
@@ -63,6 +71,10 @@ impl Kind for Limit {
         Self::OutstandingRequests,
         Self::Throttle,
         Self::RequestSize,
+        Self::TransactionSize,
+        Self::ReplySize,
+        Self::RequestWork,
+        Self::Identities,
         Self::LargeRequests,
         Self::UnreadReplies,
         Self::HoldRequests,
@@ -89,6 +101,10 @@ impl Kind for Limit {
             Self::OutstandingRequests => "outstanding_requests",
             Self::Throttle => "throttle",
             Self::RequestSize => "request_size",
+            Self::TransactionSize => "transaction_size",
+            Self::ReplySize => "reply_size",
+            Self::RequestWork => "request_work",
+            Self::Identities => "identities",
             Self::LargeRequests => "large_requests",
             Self::UnreadReplies => "unread_replies",
             Self::HoldRequests => "hold_requests",

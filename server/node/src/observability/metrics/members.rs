@@ -10,6 +10,7 @@ use zk_wire::election::ServerState;
 use super::samples::{Sample, Series, gauge};
 use super::values::ratio_text;
 use super::{Metrics, Space, Validity};
+use crate::clock::ms;
 use crate::context::{Published, ServerContext};
 
 /// Gauges of a member in any state.
@@ -31,6 +32,11 @@ pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
         gauge("zk_sessions", s.sessions + s.local_sessions),
         gauge("zk_snapshot_txns_since_last", s.txns_since_snapshot),
         gauge("zk_committed_log_txns", s.txns_in_memory),
+        gauge("zk_disk_backlog_bytes", s.disk_backlog_bytes),
+        Sample::Text(
+            "zk_disk_wait_seconds",
+            ratio_text(ms(context.disk_wait(s)).saturating_mul(1000)),
+        ),
         gauge(
             "zk_outstanding_requests_limit",
             context.settings.limits.outstanding_max as u64,

@@ -117,9 +117,13 @@ impl Namespaces {
             PeerEvent::Read { namespace, bytes } => {
                 self.read.with(namespace, |summary| summary.observe(*bytes))
             }
-            PeerEvent::Wrote { namespace, bytes } => self
-                .written
-                .with(namespace, |summary| summary.observe(*bytes)),
+            PeerEvent::Wrote {
+                namespace,
+                bytes,
+                count,
+            } => self.written.with(namespace, |summary| {
+                summary.add(&Totals::with_sum(*bytes, *count))
+            }),
             PeerEvent::NamespaceGone { namespace } => {
                 self.read.remove(namespace);
                 self.written.remove(namespace);
@@ -172,6 +176,7 @@ mod tests {
         PeerEvent::Wrote {
             namespace: name.into(),
             bytes,
+            count: 1,
         }
     }
 

@@ -179,6 +179,7 @@ fn of_own(m: &Metrics) -> Vec<Sample<'_>> {
         Counter("zk_held_requests_total", &m.held_requests),
         Counter("zk_resubmitted_requests_total", &m.resubmitted_requests),
         Counter("zk_fsync_threshold_exceeded_total", &m.fsync_slow),
+        Counter("zk_disk_step_downs_total", &m.disk_step_downs),
     ];
     let ends = HOLDS_ENDED.into_iter().zip(m.holds_ended.iter());
     out.extend(ends.map(|(name, (_, counter))| Counter(name, counter)));

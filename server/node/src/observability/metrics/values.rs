@@ -134,6 +134,14 @@ pub(super) struct Totals {
 }
 
 impl Totals {
+    /// `count` values of which only the sum is known.
+    pub(super) fn with_sum(sum: u64, count: u64) -> Self {
+        Self {
+            sum,
+            ..Self::of(sum / count.max(1), count)
+        }
+    }
+
     /// One value, `count` times.
     pub(super) fn of(value: u64, count: u64) -> Self {
         Self {

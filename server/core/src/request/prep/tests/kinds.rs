@@ -61,9 +61,9 @@ fn the_operation_decides_the_kind_and_the_flags_the_rest() {
         assert_eq!(kind(CreateOp::Ttl, 0, ttl_ms, true), Err(-8));
         assert_eq!(kind(CreateOp::Ttl, 7, ttl_ms, false), Err(-8));
     }
-    assert_eq!(b.db.containers_and_ttls().count(), 6);
+    assert_eq!(b.db.containers_and_ttls("").count(), 6);
     assert_eq!(b.db.ephemeral_count(), 2);
-    for path in b.db.containers_and_ttls() {
+    for path in b.db.containers_and_ttls("") {
         assert_eq!(b.db.node(&path).unwrap().stat().ephemeral_owner, 0);
     }
 }
@@ -88,10 +88,10 @@ fn containers_and_ttl_nodes_have_children_and_go_when_they_have_none() {
     check(&mut b, create("/c/late", 0), -101);
     check(&mut b, cleanup("/t/c"), 0);
     b.apply();
-    assert_eq!(b.db.containers_and_ttls().collect::<Vec<_>>(), ["/t"]);
+    assert_eq!(b.db.containers_and_ttls("").collect::<Vec<_>>(), ["/t"]);
     check(&mut b, delete("/t", -1), 0);
     b.apply();
-    assert_eq!(b.db.containers_and_ttls().count(), 0);
+    assert_eq!(b.db.containers_and_ttls("").count(), 0);
 }
 
 #[test]

@@ -1,0 +1,230 @@
+//! Gray failures: one server runs and answers, but its disk hangs or is slow, or one of its ports loses packets in one
+//! direction. The others are a healthy quorum, so writes must go on. Needs the rights of root.
+//!
+//! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file system.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, ValueEnum};
+
+use crate::disk_faults::bad_disk::BadDisk;
+use crate::lab::Lab;
+use crate::lab::links::Links;
+use crate::peers::{Settings, admin};
+use crate::plain_http;
+use crate::progress::Progress;
+
+/// The longest time without an acknowledged write.
+const GAP_MAX: Duration = Duration::from_secs(10);
+
+/// How long each failure lasts: longer than `syncLimit`, and than the longest gap.
+const FAILURE: Duration = Duration::from_secs(13);
+
+/// An fsync of a slow disk.
+const SLOW_SYNC: Duration = Duration::from_millis(1500);
+
+/// The id of the observer.
+const OBSERVER: u8 = 4;
+
+/// The role of the sick server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Role {
+    /// The leader.
+    Leader,
+    /// A follower.
+    Follower,
+    /// The observer.
+    Observer,
+}
+
+/// What is wrong with it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Failure {
+    /// No fsync ends.
+    HungDisk,
+    /// Each fsync takes 1.5 seconds.
+    SlowDisk,
+    /// It receives nothing on quorum connections.
+    QuorumIn,
+    /// Nothing that it sends on quorum connections arrives.
+    QuorumOut,
+    /// It receives nothing on election connections. The leader is restarted, so that there is an election.
+    ElectionIn,
+    /// Nothing that it sends on election connections arrives. The leader is restarted.
+    ElectionOut,
+}
+
+/// What to run.
+#[derive(Debug, Clone, Args)]
+pub struct Plan {
+    /// The roles. Defaults to all.
+    #[arg(long, value_delimiter = ',')]
+    pub roles: Vec<Role>,
+    /// The failures. Defaults to all.
+    #[arg(long, value_delimiter = ',')]
+    pub failures: Vec<Failure>,
+}
+
+fn or_all<T: ValueEnum>(chosen: &[T]) -> &[T] {
+    if chosen.is_empty() {
+        T::value_variants()
+    } else {
+        chosen
+    }
+}
+
+/// Runs each failure on each role.
+///
+/// # Errors
+/// When writes pause for too long, a hung disk goes unreported, or an acknowledged write is lost.
+pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
+    let settings = Settings {
+        tick: Duration::from_secs(2),
+        extra: ["initLimit=10", "syncLimit=5", "preAllocSize=64"]
+            .map(str::to_owned)
+            .into(),
+        ..Settings::default()
+    };
+    let lab = Lab::in_network(&"qqq/q".parse()?, &settings, 1)?;
+    let directories = lab.ensemble.servers.iter().map(|s| s.data_directory());
+    let disks: Vec<BadDisk> = directories
+        .map(|dir| BadDisk::mounted_at(&dir))
+        .collect::<Result<_>>()?;
+    lab.run(|lab| {
+        let outcome = matrix(progress, plan, lab, &disks);
+        // A process that waits for a file system cannot be killed.
+        disks
+            .iter()
+            .for_each(|disk| disk.delay_syncs(Duration::ZERO));
+        for server in lab.ensemble.servers.iter_mut().filter(|s| s.is_started()) {
+            server.kill()?;
+        }
+        drop(disks);
+        outcome
+    })
+}
+
+fn matrix(progress: &Progress, plan: &Plan, lab: &mut Lab, disks: &[BadDisk]) -> Result<()> {
+    lab.ensemble.configure()?;
+    lab.start_servers()?;
+    lab.start_load(4, Duration::from_millis(20))?;
+    let mut links = Links::new(lab.network()?)?;
+    for &role in or_all(&plan.roles) {
+        for &failure in or_all(&plan.failures) {
+            let leader = lab.ensemble.leader()?;
+            let sick = match role {
+                Role::Leader => leader,
+                Role::Follower => leader % 3 + 1,
+                Role::Observer => OBSERVER,
+            };
+            let disk = disks.get(usize::from(sick) - 1).context("no such disk")?;
+            inflict(lab, &mut links, (sick, disk), failure)?;
+            let gap = longest_gap(lab)?;
+            progress.say(format!(
+                "{role:?}, {failure:?}: writes paused for {} ms at most",
+                gap.as_millis()
+            ));
+            ensure!(
+                gap <= GAP_MAX,
+                "{role:?}, {failure:?}: writes paused for {gap:?}"
+            );
+            if failure == Failure::HungDisk {
+                check_stall(lab, sick, role)?;
+            }
+            disk.delay_syncs(Duration::ZERO);
+            links.heal(lab.network()?)?;
+            lab.ensemble.wait_serving()?;
+            lab.wait_writes(20)?;
+        }
+    }
+    lab.check().map(drop)
+}
+
+fn inflict(
+    lab: &mut Lab,
+    links: &mut Links,
+    (sick, disk): (u8, &BadDisk),
+    failure: Failure,
+) -> Result<()> {
+    let (is_election, is_inbound) = match failure {
+        Failure::HungDisk | Failure::SlowDisk => {
+            let is_hung = failure == Failure::HungDisk;
+            disk.delay_syncs(if is_hung { Duration::MAX } else { SLOW_SYNC });
+            return Ok(());
+        }
+        Failure::QuorumIn => (false, true),
+        Failure::QuorumOut => (false, false),
+        Failure::ElectionIn => (true, true),
+        Failure::ElectionOut => (true, false),
+    };
+    let leader = lab.ensemble.leader()?;
+    let ports = lab.ensemble.servers.iter().map(|server| match is_election {
+        true => server.ports.election,
+        false => server.ports.quorum,
+    });
+    let ports: Vec<u16> = ports.collect();
+    for other in lab.ids().into_iter().filter(|id| *id != sick) {
+        let (from, to) = if is_inbound {
+            (other, sick)
+        } else {
+            (sick, other)
+        };
+        links.cut_ports(lab.network()?, from, to, &ports)?;
+    }
+    if is_election {
+        lab.kill(&[leader])?;
+        lab.server(leader)?.start()?;
+    }
+    Ok(())
+}
+
+/// The longest time without an acknowledged write while the failure lasts.
+fn longest_gap(lab: &Lab) -> Result<Duration> {
+    let load = lab.load().context("there is no load")?;
+    let began = Instant::now();
+    let (mut count, mut at, mut longest) = (load.count(), began, Duration::ZERO);
+    while began.elapsed() < FAILURE {
+        thread::sleep(Duration::from_millis(10));
+        longest = longest.max(at.elapsed());
+        if load.count() > count {
+            (count, at) = (load.count(), Instant::now());
+        }
+    }
+    Ok(longest)
+}
+
+/// A server whose disk hangs says so, and does not lead.
+fn check_stall(lab: &mut Lab, sick: u8, role: Role) -> Result<()> {
+    ensure!(lab.ensemble.leader()? != sick, "server {sick} leads on");
+    let server = lab.server(sick)?;
+    let address = server.admin_address();
+    let ready = plain_http::answer(address, "GET /readyz HTTP/1.0\r\n\r\n", GAP_MAX, 4096)?;
+    ensure!(
+        ready.contains(" 503 ") && ready.contains("the disk"),
+        "{ready}"
+    );
+    let metrics = admin::metrics(address)?;
+    let value = |name: &str| -> Result<f64> {
+        Ok(metrics
+            .get(name)
+            .with_context(|| format!("no {name}"))?
+            .parse()?)
+    };
+    ensure!(
+        value("zk_disk_wait_seconds")? >= 5.0,
+        "no stall in the metrics"
+    );
+    let has_stepped_down = value("zk_disk_step_downs_total")? > 0.0;
+    ensure!(
+        has_stepped_down || role != Role::Leader,
+        "no step-down in the metrics"
+    );
+    let log = server.process()?.said()?;
+    ensure!(
+        log.contains("the disk has completed no write"),
+        "no stall in the log"
+    );
+    Ok(())
+}

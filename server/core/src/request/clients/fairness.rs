@@ -1,0 +1,331 @@
+//! Fair scheduling between connections, so that an expensive client slows down mostly itself.
+//!
+//! A cheap request is executed when it arrives. An expensive one (`request/cost.rs`) is deferred, with all later requests
+//! of its connection. Ticks execute deferred requests within a budget, so a cheap request waits for about one expensive
+//! one. Connections take turns by self-clocked fair queueing: the next request is the one that would finish first if all
+//! connections had equal shares.
+//!
+//! Writes also need room in the write window, which bounds what this server has submitted and not yet applied. That is the
+//! backpressure on the leader, and it limits how much expensive work a cheap write can find ahead of it on any server.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use zk_wire::client::{OpCode, Request};
+use zk_wire::txn::TxnHeader;
+use zk_wire::{SessionId, Xid};
+
+use super::Clients;
+use super::conn::{Conn, Submission, Submitted};
+use super::large_read::IN_PROGRESS_MAX;
+use super::lease::Lease;
+use crate::config::AuthSettings;
+use crate::db::Database;
+use crate::io::{ClientFrame, ConnId, Outputs};
+use crate::request::auth;
+use crate::request::cost::{CHEAP_MAX, Estimator, LOCKED_READ_MAX, identities_bytes};
+
+/// An expensive write is submitted while the window holds less than this cost. One write counts at most this much.
+pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
+
+/// The same limit for cheap writes. Expensive ones cannot reach it.
+const WINDOW_CHEAP: u64 = 4 * WINDOW_EXPENSIVE;
+
+/// The writes that this server has submitted and not applied, also those of closed connections.
+#[derive(Debug, Default)]
+struct Window {
+    /// With their costs, in the order in which the leader proposes them.
+    writes: VecDeque<(SessionId, Xid, u64)>,
+    /// Invariant: the sum of those costs.
+    cost: u64,
+}
+
+impl Window {
+    fn has_room(&self, cost: u64) -> bool {
+        self.cost
+            < if cost <= CHEAP_MAX {
+                WINDOW_CHEAP
+            } else {
+                WINDOW_EXPENSIVE
+            }
+    }
+}
+
+/// Connections wait in separate queues for different resources, so that one resource does not block another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    CheapWrite,
+    ExpensiveWrite,
+    /// Every other expensive request. It may need a slot for a large read.
+    ExpensiveRead,
+    CheapRead,
+}
+
+const LANES: [Lane; 4] = [
+    Lane::CheapWrite,
+    Lane::ExpensiveWrite,
+    Lane::ExpensiveRead,
+    Lane::CheapRead,
+];
+
+/// The deferred requests of one connection.
+#[derive(Debug, Default)]
+pub(super) struct Deferred {
+    /// Oldest first. They are older than the frames in the connection's backlog.
+    pub(super) frames: VecDeque<ClientFrame>,
+    /// The virtual time at which its last scheduled request finishes.
+    finish: u64,
+    /// The lane in which it waits. Invariant: if `None` and there are frames, the connection is not ready for the first.
+    lane: Option<Lane>,
+}
+
+/// The scheduler of all connections.
+#[derive(Debug, Default)]
+pub(super) struct Scheduler {
+    /// For each lane, the waiting connections by finish time.
+    lanes: [BTreeSet<(u64, ConnId)>; LANES.len()],
+    /// The latest finish time of an executed request.
+    virtual_time: u64,
+    window: Window,
+}
+
+impl Scheduler {
+    fn lane(&mut self, lane: Lane) -> &mut BTreeSet<(u64, ConnId)> {
+        let [cheap_write, expensive_write, expensive_read, cheap_read] = &mut self.lanes;
+        match lane {
+            Lane::CheapWrite => cheap_write,
+            Lane::ExpensiveWrite => expensive_write,
+            Lane::ExpensiveRead => expensive_read,
+            Lane::CheapRead => cheap_read,
+        }
+    }
+
+    /// Removes a connection from its lane.
+    pub(super) fn unschedule(&mut self, id: ConnId, deferred: &mut Deferred) {
+        if let Some(lane) = deferred.lane.take() {
+            self.lane(lane).remove(&(deferred.finish, id));
+        }
+    }
+}
+
+impl Conn {
+    pub(super) fn estimator<'a>(
+        &'a self,
+        db: &'a Database,
+        settings: &'a AuthSettings,
+    ) -> Estimator<'a> {
+        Estimator {
+            db,
+            session: self.session,
+            identities: &self.identities,
+            settings,
+        }
+    }
+
+    fn classify(&self, db: &Database, settings: &AuthSettings, frame: &ClientFrame) -> (Lane, u64) {
+        let (op, cost) = match frame {
+            ClientFrame::Request { request, .. } => {
+                (request.op(), self.estimator(db, settings).cost(request))
+            }
+            ClientFrame::Undecodable { op, body, .. } => {
+                (*op, body.len() as u64 + identities_bytes(&*self.identities))
+            }
+            ClientFrame::WritesInMultiRead { .. }
+            | ClientFrame::Unimplemented { .. }
+            | ClientFrame::Sasl { .. }
+            | ClientFrame::Throttled { .. } => return (Lane::CheapRead, 0),
+        };
+        let lane = match (
+            op.is_write() || op == OpCode::CloseSession,
+            cost <= CHEAP_MAX,
+        ) {
+            (true, true) => Lane::CheapWrite,
+            (true, false) => Lane::ExpensiveWrite,
+            (false, false) => Lane::ExpensiveRead,
+            (false, true) => Lane::CheapRead,
+        };
+        (lane, cost)
+    }
+
+    /// Whether a deferred request may be executed. An expensive read behind a write would run when that is applied.
+    fn is_ready_for(&self, lane: Lane) -> bool {
+        self.suspended.is_none()
+            && self.behind_read.is_none()
+            && !self.lease.as_ref().is_some_and(Lease::is_withholding)
+            && (lane != Lane::ExpensiveRead || self.queue.is_empty())
+    }
+}
+
+impl Clients {
+    /// Returns a frame if it is to be executed now. Otherwise [`Clients::next_deferred`] will return it.
+    pub(crate) fn defer(
+        &mut self,
+        db: &Database,
+        id: ConnId,
+        frame: ClientFrame,
+    ) -> Option<ClientFrame> {
+        let conn = self.conns.get_mut(&id)?;
+        if conn.deferred.frames.is_empty() && conn.behind_read.is_none() {
+            match conn.classify(db, &self.settings, &frame) {
+                (Lane::CheapRead, _) => return Some(frame),
+                (Lane::CheapWrite, cost) if self.scheduler.window.has_room(cost) => {
+                    return Some(frame);
+                }
+                _ => {}
+            }
+        }
+        conn.deferred.frames.push_back(frame);
+        self.waiting += 1;
+        if conn.deferred.frames.len() == 1 {
+            self.schedule(db, id);
+        }
+        None
+    }
+
+    /// Puts a connection into a lane, if it is ready for its first deferred request.
+    pub(super) fn schedule(&mut self, db: &Database, id: ConnId) {
+        let Some(conn) = self
+            .conns
+            .get_mut(&id)
+            .filter(|conn| conn.deferred.lane.is_none())
+        else {
+            return;
+        };
+        let Some(frame) = conn.deferred.frames.front() else {
+            return;
+        };
+        let (lane, cost) = conn.classify(db, &self.settings, frame);
+        if conn.is_ready_for(lane) {
+            let deferred = &mut conn.deferred;
+            deferred.finish = self.scheduler.virtual_time.max(deferred.finish) + cost;
+            deferred.lane = Some(lane);
+            self.scheduler.lane(lane).insert((deferred.finish, id));
+        }
+    }
+
+    /// The connection whose turn it is, among the lanes whose resource is free.
+    fn next_in_line(&self) -> Option<(u64, ConnId)> {
+        let window = &self.scheduler.window;
+        let open = LANES
+            .into_iter()
+            .zip(&self.scheduler.lanes)
+            .filter(|(lane, _)| match lane {
+                Lane::CheapWrite => window.has_room(0),
+                Lane::ExpensiveWrite => window.has_room(u64::MAX),
+                Lane::ExpensiveRead => self.large_reads < IN_PROGRESS_MAX,
+                Lane::CheapRead => true,
+            });
+        open.filter_map(|(_, waiting)| waiting.first())
+            .min()
+            .copied()
+    }
+
+    /// Whether [`Clients::next_deferred`] has work.
+    pub(crate) fn has_deferred(&self) -> bool {
+        self.next_in_line().is_some()
+    }
+
+    /// Takes the next deferred request with its cost. [`Clients::executed`] must follow.
+    pub(crate) fn next_deferred(&mut self, db: &Database) -> Option<(ConnId, ClientFrame, u64)> {
+        loop {
+            let (finish, id) = self.next_in_line()?;
+            let conn = self
+                .conns
+                .get_mut(&id)
+                .expect("closed connections leave their lanes");
+            let lane = conn.deferred.lane;
+            self.scheduler.unschedule(id, &mut conn.deferred);
+            self.scheduler.virtual_time = self.scheduler.virtual_time.max(finish);
+            if conn.closing {
+                self.waiting -= std::mem::take(&mut conn.deferred.frames).len() as u64;
+            }
+            let Some(frame) = conn.deferred.frames.front() else {
+                continue;
+            };
+            // The tree may have changed since it was scheduled.
+            let (now_in, cost) = conn.classify(db, &self.settings, frame);
+            if lane != Some(now_in) || !conn.is_ready_for(now_in) {
+                self.schedule(db, id);
+                continue;
+            }
+            self.waiting -= 1;
+            return conn
+                .deferred
+                .frames
+                .pop_front()
+                .map(|frame| (id, frame, cost));
+        }
+    }
+
+    /// Hands an expensive listing to the shell, or returns the frame to be executed in this turn.
+    pub(crate) fn offload(
+        &mut self,
+        db: &Database,
+        id: ConnId,
+        frame: ClientFrame,
+        cost: u64,
+        out: &mut Outputs,
+    ) -> Option<ClientFrame> {
+        let is_allowed = |conn: &Conn| auth::is_enough(&self.settings, &conn.identities);
+        if cost > LOCKED_READ_MAX
+            && self.conns.get(&id).is_some_and(is_allowed)
+            && let ClientFrame::Request { xid, request, body } = frame
+        {
+            let request = self.start_large_read(db, (id, xid), request, out)?;
+            return Some(ClientFrame::Request { xid, request, body });
+        }
+        Some(frame)
+    }
+
+    /// A deferred request was executed, so the next one of its connection may be scheduled.
+    pub(crate) fn executed(&mut self, db: &Database, id: ConnId) {
+        self.schedule(db, id);
+    }
+
+    /// Enters a write into the window.
+    pub(crate) fn submitted(&mut self, db: &Database, submission: &Submission) {
+        let estimator = Estimator {
+            db,
+            session: submission.session,
+            identities: &submission.auth,
+            settings: &self.settings,
+        };
+        let cost = match &submission.what {
+            Submitted::Write(request, _) => estimator.cost(request),
+            Submitted::Undecodable(_, body) => {
+                body.len() as u64 + identities_bytes(&*submission.auth)
+            }
+            Submitted::Close => estimator.cost(&Request::CloseSession),
+            Submitted::Sync(_) => return,
+        };
+        let (window, cost) = (&mut self.scheduler.window, cost.min(WINDOW_EXPENSIVE));
+        window
+            .writes
+            .push_back((submission.session, submission.xid, cost));
+        window.cost += cost;
+    }
+
+    /// Removes an applied write from the window, with any before it that the leader has dropped.
+    pub(super) fn leave_window(&mut self, header: &TxnHeader) {
+        let window = &mut self.scheduler.window;
+        // Session transactions without a request have the xid 0.
+        let is_asked_here = header.xid != Xid(0) && self.by_session.contains_key(&header.session);
+        let mut candidates = window
+            .writes
+            .iter()
+            .take(if is_asked_here { usize::MAX } else { 1 });
+        let at = candidates
+            .position(|(session, xid, _)| (*session, *xid) == (header.session, header.xid));
+        if let Some(at) = at {
+            window.cost -= window
+                .writes
+                .drain(..=at)
+                .map(|(.., cost)| cost)
+                .sum::<u64>();
+        }
+    }
+
+    /// Empties the window, whose leader is gone.
+    pub(crate) fn reset_window(&mut self) {
+        self.scheduler.window = Window::default();
+    }
+}

@@ -1,0 +1,165 @@
+//! Requests that the leader cannot propose yet, in the order of their arrival.
+//!
+//! They wait during a leadership transfer, while an unlisted closeSession is in flight, and while too many bytes are
+//! uncommitted or wait for the disk. Each Quorate server bounds its share with its write window
+//! (`request/clients/fairness.rs`). Any other learner loses its link if its share grows too large.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use zk_wire::client::Request;
+
+use super::broadcast::Syncing;
+use super::requests::Ask;
+use super::{Leading, RoleOver, Stage};
+use crate::io::{LinkId, Outputs};
+use crate::local::Local;
+use crate::request::clients::WINDOW_EXPENSIVE;
+use crate::request::cost::{CHANGE, Estimator, INPUT_BUDGET};
+use crate::request::prep::Write;
+use crate::session::Owner;
+use crate::time::Now;
+
+/// The highest cost of the waiting requests of one learner. It may forward those of several observers.
+const LEARNER_SHARE_MAX: u64 = 16 * WINDOW_EXPENSIVE;
+
+#[derive(Debug)]
+enum Queued {
+    Ask(Box<Ask>),
+    Sync(Syncing),
+}
+
+impl Queued {
+    fn link(&self) -> Option<LinkId> {
+        match self {
+            Self::Ask(ask) => match ask.owner {
+                Owner::Learner(link) => Some(link),
+                Owner::Here => None,
+            },
+            Self::Sync(who) => who.link(),
+        }
+    }
+}
+
+/// The queue.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    /// Each request with its cost.
+    queue: VecDeque<(Queued, u64)>,
+    /// Invariant: the sums of those costs, for each link that has requests in the queue.
+    shares: BTreeMap<LinkId, u64>,
+}
+
+impl Backlog {
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
+    fn pop(&mut self) -> Option<(Queued, u64)> {
+        let (queued, cost) = self.queue.pop_front()?;
+        if let Some(link) = queued.link()
+            && let Some(share) = self.shares.remove(&link).filter(|share| *share > cost)
+        {
+            self.shares.insert(link, share - cost);
+        }
+        Some((queued, cost))
+    }
+}
+
+fn cost_of(ask: &Ask, local: &Local) -> u64 {
+    let estimator = Estimator {
+        db: &local.db,
+        session: ask.session,
+        identities: &ask.auth,
+        settings: &local.cfg.auth,
+    };
+    let cost = match &ask.write {
+        Write::Client(request) => estimator.cost(request),
+        Write::CloseSession => estimator.cost(&Request::CloseSession),
+        Write::CreateSession { .. } | Write::DeleteContainer { .. } | Write::Refused(_) => CHANGE,
+    };
+    cost.min(WINDOW_EXPENSIVE)
+}
+
+impl Leading {
+    /// Proposes a write, now or in its turn.
+    pub(super) fn propose(
+        &mut self,
+        ask: Ask,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        if self.backlog.queue.is_empty() && self.may_propose(local) {
+            return self.propose_now(ask, local, now, out);
+        }
+        // The next request of a new session must find it.
+        if let Stage::Broadcast(b) = &mut self.stage {
+            b.begin_session(&ask, now);
+            let cost = cost_of(&ask, local);
+            self.enqueue(Queued::Ask(Box::new(ask)), cost, out);
+        }
+        Ok(())
+    }
+
+    /// Answers a sync when the leadership is confirmed and all earlier requests are committed.
+    pub(super) fn sync(&mut self, who: Syncing, local: &mut Local, now: Now, out: &mut Outputs) {
+        if self.backlog.queue.is_empty() {
+            self.sync_now(who, local, now, out);
+        } else {
+            self.enqueue(Queued::Sync(who), CHANGE, out);
+        }
+    }
+
+    fn enqueue(&mut self, queued: Queued, cost: u64, out: &mut Outputs) {
+        if let Some(link) = queued.link() {
+            let share = self.backlog.shares.entry(link).or_default();
+            if *share > LEARNER_SHARE_MAX {
+                let why = "it forwards requests faster than they can be committed";
+                return self.drop_link(link, why.to_owned(), out);
+            }
+            *share += cost;
+        }
+        self.backlog.queue.push_back((queued, cost));
+    }
+
+    fn may_propose(&self, local: &Local) -> bool {
+        // Half, so that a learner that keeps up with this server stays below its own limit.
+        let bytes_max = local.cfg.limits.disk_backlog_bytes / 2;
+        (self.transfer.is_none() || local.cfg.bugs.proposes_during_transfer())
+            && local.disk.backlog_bytes() <= bytes_max
+            && self
+                .stage
+                .broadcast()
+                .is_some_and(|b| b.has_room(bytes_max))
+    }
+
+    /// Whether the first request of the backlog may proceed.
+    pub(super) fn can_work_off(&self, local: &Local) -> bool {
+        match self.backlog.queue.front() {
+            Some((Queued::Ask(_), _)) => self.may_propose(local),
+            Some((Queued::Sync(_), _)) => true,
+            None => false,
+        }
+    }
+
+    /// Handles waiting requests, within the budget of one input.
+    pub(super) fn work_off(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        let mut spent = 0;
+        while spent < INPUT_BUDGET
+            && self.can_work_off(local)
+            && let Some((queued, cost)) = self.backlog.pop()
+        {
+            spent += cost;
+            match queued {
+                Queued::Ask(ask) => self.propose_now(*ask, local, now, out)?,
+                Queued::Sync(who) => self.sync_now(who, local, now, out),
+            }
+        }
+        Ok(())
+    }
+}

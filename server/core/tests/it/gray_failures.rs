@@ -1,0 +1,97 @@
+//! Servers that run and answer, but whose disk hangs or whose quorum port nobody reaches.
+
+use zk_core::PeerEvent;
+use zk_core::config::ClientLimits;
+
+use crate::asks::{THREE, create, three};
+use crate::cluster::Cluster;
+
+fn step_downs(c: &Cluster, sid: i64) -> usize {
+    let is_it = |event: &PeerEvent| matches!(event, PeerEvent::DiskTooSlow { .. });
+    c.events
+        .iter()
+        .filter(|(at, event)| *at == sid && is_it(event))
+        .count()
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_gives_up_the_leadership() {
+    let mut c = three();
+    let (conn, _) = c.connect(1, None);
+    c.hang_disk(3);
+    c.send(1, conn, 1, create("/a", 0));
+    c.run(3000);
+    assert!(matches!(c.leader(), Some(1 | 2)), "{:#?}", c.trace);
+    assert_eq!(step_downs(&c, 3), 1);
+    c.send(1, conn, 2, create("/b", 0));
+    assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
+    c.heal_disk(3);
+    c.run(3000);
+    assert!(c.status(3).serving);
+    assert_eq!(c.durable(3), c.durable(1));
+}
+
+#[test]
+fn a_leader_stays_while_all_disks_are_equally_slow() {
+    let mut c = three();
+    let (conn, _) = c.connect(1, None);
+    (1..=3).for_each(|sid| c.hang_disk(sid));
+    c.send(1, conn, 1, create("/a", 0));
+    c.run(1500);
+    (1..=3).for_each(|sid| c.heal_disk(sid));
+    c.run(100);
+    assert_eq!(c.headers(conn), [(1, 0)]);
+    assert_eq!((c.leader(), step_downs(&c, 3)), (Some(3), 0));
+}
+
+#[test]
+fn the_backlog_of_a_hung_disk_is_bounded_in_every_role() {
+    const BACKLOG_MAX: u64 = 10_000;
+    for sick in [2, 3, 4] {
+        let mut c = Cluster::new(&format!("{THREE}\nserver.4=d:2888:3888:observer"));
+        c.limits = ClientLimits {
+            disk_backlog_bytes: BACKLOG_MAX,
+            ..ClientLimits::default()
+        };
+        (1..=4).for_each(|sid| c.start(sid));
+        c.run(3000);
+        assert_eq!(c.leader(), Some(3));
+        let (conn, _) = c.connect(1, None);
+        c.hang_disk(sick);
+        for xid in 1..=200 {
+            c.send(1, conn, xid, create(&format!("/{xid}"), 0));
+            assert!(
+                c.status(sick).disk_backlog_bytes < 2 * BACKLOG_MAX,
+                "server {sick}"
+            );
+        }
+        c.run(2900);
+        let all: Vec<_> = (1..=200).map(|xid| (xid, 0)).collect();
+        assert_eq!(c.headers(conn), all, "server {sick}");
+        assert_eq!(step_downs(&c, sick), 1, "server {sick}");
+        c.heal_disk(sick);
+        c.run(3000);
+        assert!(c.status(sick).serving, "server {sick}");
+    }
+}
+
+#[test]
+fn a_server_that_has_failed_to_lead_lets_the_others_elect_a_leader() {
+    let mut c = Cluster::new(THREE);
+    c.unreachable_port = Some(3);
+    [3, 2, 1].into_iter().for_each(|sid| c.start(sid));
+    c.run(8000);
+    assert_eq!(c.leader(), Some(2), "{:#?}", c.trace);
+    assert!(c.status(3).serving);
+}
+
+#[test]
+fn a_server_that_has_failed_to_lead_votes_again_if_the_others_need_it() {
+    let mut c = three();
+    c.kill(1);
+    c.kill(2);
+    c.run(5000);
+    c.start(1);
+    c.run(2000);
+    assert_eq!(c.leader(), Some(3), "{:#?}", c.trace);
+}

@@ -1,0 +1,195 @@
+//! Expensive requests are refused, split or deferred, so that they delay mostly their own client.
+
+use zk_core::config::ClientLimits;
+use zk_core::status::Oversized;
+use zk_core::{ConnId, PeerEvent};
+use zk_wire::client::{MultiOp, Request};
+use zk_wire::{Acl, Id};
+
+use crate::asks::{THREE, create, create_with, exists};
+use crate::cluster::{Cluster, Got};
+
+const EPHEMERAL: i32 = 1;
+
+/// The xid of notifications.
+const EVENT: i32 = -1;
+
+const BAD_ARGUMENTS: i32 = -8;
+
+fn three(limits: ClientLimits) -> Cluster {
+    let mut c = Cluster::new(THREE);
+    (c.limits, c.session_timeout_ms) = (limits, 20_000);
+    (1..=3).for_each(|sid| c.start(sid));
+    c.run(3000);
+    assert_eq!(c.leader(), Some(3));
+    c
+}
+
+fn small_transactions() -> Cluster {
+    three(ClientLimits {
+        txn_bytes: 50_000,
+        identities_bytes: 10_000,
+        ..ClientLimits::default()
+    })
+}
+
+fn login(name: &str) -> Request {
+    Request::Auth {
+        scheme: Some("digest".into()),
+        auth: Some(format!("{name}:password").into()),
+    }
+}
+
+fn refusals(c: &Cluster) -> Vec<Oversized> {
+    let limit = |(_, event): &(i64, PeerEvent)| {
+        if let PeerEvent::RequestRefused { limit, .. } = event {
+            Some(*limit)
+        } else {
+            None
+        }
+    };
+    c.events.iter().filter_map(limit).collect()
+}
+
+/// Creates `count` children of the root through server 1, in multis.
+fn fill(c: &mut Cluster, conn: ConnId, count: i32, flags: i32) {
+    for xid in 0..count / 500 {
+        let op = |n| {
+            let Request::Create { create, op } = create(&format!("/{xid:04}-{n:04}"), flags) else {
+                return None;
+            };
+            Some(MultiOp::Create { create, op })
+        };
+        c.send(
+            1,
+            conn,
+            xid + 1,
+            Request::Multi((0..500).filter_map(op).collect()),
+        );
+        c.run(0);
+        assert_eq!(c.headers(conn), [(xid + 1, 0)]);
+    }
+}
+
+fn children(watch: bool) -> Request {
+    Request::GetChildren {
+        path: "/".into(),
+        watch,
+    }
+}
+
+#[test]
+fn a_transaction_that_outgrows_its_request_is_refused() {
+    for sid in [1, 3] {
+        let mut c = small_transactions();
+        let (conn, _) = c.connect(sid, None);
+        c.send(sid, conn, -4, login(&"u".repeat(5_000)));
+        let acl = |entries| {
+            (1..=entries)
+                .map(|perms| Acl {
+                    perms,
+                    id: Id::new("auth", ""),
+                })
+                .collect()
+        };
+        c.send(sid, conn, 1, create_with("/a", acl(11), 0));
+        c.send(sid, conn, 2, create_with("/a", acl(9), 0));
+        c.run(0);
+        assert_eq!(c.headers(conn), [(-4, 0), (1, BAD_ARGUMENTS), (2, 0)]);
+        assert_eq!(refusals(&c), [Oversized::Transaction]);
+    }
+}
+
+#[test]
+fn a_login_beyond_the_limit_of_identities_closes_its_connection() {
+    let mut c = small_transactions();
+    let (conn, _) = c.connect(1, None);
+    for name in ["a", "b"] {
+        c.send(1, conn, -4, login(&name.repeat(6_000)));
+    }
+    c.run(0);
+    let why = "it has too many identities, or too long ones";
+    assert_eq!(c.take(conn).pop(), Some(Got::Closed(why)));
+    assert_eq!(refusals(&c), [Oversized::Identities]);
+}
+
+#[test]
+fn a_session_closes_atomically_with_more_ephemerals_than_a_transaction_can_list() {
+    let mut c = small_transactions();
+    let (owner, _) = c.connect(1, None);
+    let (other, _) = c.connect(3, None);
+    fill(&mut c, owner, 5_000, EPHEMERAL);
+    c.send(3, other, 1, exists("/0009-0499", true));
+    // The close stays uncommitted while the next write arrives.
+    [1, 2].into_iter().for_each(|sid| c.hang_disk(sid));
+    c.send(1, owner, 100, Request::CloseSession);
+    c.run(0);
+    c.send(3, other, 2, create("/0000-0000", 0));
+    [1, 2].into_iter().for_each(|sid| c.heal_disk(sid));
+    c.run(100);
+    assert_eq!(c.headers(other), [(1, 0), (EVENT, 0), (2, 0)]);
+    for sid in 1..=3 {
+        assert_eq!((c.status(sid).ephemerals, c.status(sid).epoch.0), (0, 1));
+    }
+}
+
+#[test]
+fn mass_expiry_proceeds_in_batches() {
+    let mut c = three(ClientLimits::default());
+    for _ in 0..3_000 {
+        let (conn, _) = c.connect(3, None);
+        c.leave(3, conn);
+    }
+    c.run_until(|c| c.status(3).proposals_outstanding > 0);
+    assert!(c.status(3).proposals_outstanding < 1_500);
+    c.run(100);
+    assert_eq!((c.status(3).sessions, c.leader()), (0, Some(3)));
+}
+
+#[test]
+fn a_client_waits_for_one_large_read_of_another_and_not_for_all() {
+    let mut c = three(ClientLimits::default());
+    let [greedy, modest] = [(); 2].map(|()| c.connect(1, None).0);
+    fill(&mut c, greedy, 5_000, 0);
+    c.begin_to_send(1, greedy, (100..120).map(|xid| (xid, children(false))));
+    c.begin_to_send(1, modest, [(1, exists("/", false)), (2, children(false))]);
+    c.run_until(|c| c.inbox.get(&modest).is_some_and(|got| got.len() == 2));
+    assert!(c.inbox.get(&greedy).map_or(0, Vec::len) <= 2);
+    c.run(0);
+    assert_eq!(
+        c.headers(greedy),
+        (100..120).map(|xid| (xid, 0)).collect::<Vec<_>>()
+    );
+}
+
+#[test]
+fn a_change_during_a_large_read_is_notified_after_its_reply() {
+    let mut c = three(ClientLimits::default());
+    let [reader, writer] = [(); 2].map(|()| c.connect(1, None).0);
+    fill(&mut c, writer, 5_000, 0);
+    c.begin_to_send(1, reader, [(1, children(true)), (2, exists("/new", false))]);
+    c.run_until(|c| matches!(c.next(), Some((1, zk_core::Input::ReadDone(_)))));
+    let late = c.withhold_next();
+    c.send(1, writer, 100, create("/new", 0));
+    assert_eq!(
+        (c.headers(writer), c.headers(reader)),
+        (vec![(100, 0)], vec![])
+    );
+    c.deliver(late);
+    c.run(0);
+    assert_eq!(c.headers(reader), [(1, 0), (EVENT, 0), (2, 0)]);
+}
+
+#[test]
+fn a_listing_beyond_the_limit_of_replies_is_refused() {
+    let mut c = three(ClientLimits {
+        replies_bytes: 50_000,
+        ..ClientLimits::default()
+    });
+    let (conn, _) = c.connect(1, None);
+    fill(&mut c, conn, 5_000, 0);
+    c.send_all(1, conn, [(100, children(false)), (101, exists("/", false))]);
+    c.run(0);
+    assert_eq!(c.headers(conn), [(100, -5), (101, 0)]);
+    assert_eq!(refusals(&c), [Oversized::Reply]);
+}
