@@ -521,6 +521,19 @@ groups:
       severity: critical
 - name: quorate.storage
   rules:
+  - alert: ZkDiskStalled
+    annotations:
+      description: The disk of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
+        }} completes no write, or has made the server give up its role in the last
+        ten minutes.
+      runbook_url: https://quorate.dev/docs/runbooks/ZkDiskStalled.md
+      summary: The disk of {{ $labels.pod }} is stalled or cannot keep up.
+    expr: |
+      max by (namespace, ensemble, pod) (zk_disk_wait_seconds) > 5
+      or max by (namespace, ensemble, pod) (increase(zk_disk_step_downs_total[10m])) > 0
+    for: 1m
+    labels:
+      severity: warning
   - alert: ZkFsyncSlow
     annotations:
       description: 1% of the fsyncs of {{ $labels.pod }} of {{ $labels.namespace }}/{{

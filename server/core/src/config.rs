@@ -68,10 +68,11 @@ pub struct PeerConfig {
     pub bugs: Bugs,
 }
 
-/// A disk that completes no operation for this long is stalled, ms: half of `syncLimit`.
+/// A disk that completes no operation for this long is stalled, ms: half of `syncLimit`. A standalone
+/// server needs no `syncLimit`, and takes the usual 5 ticks then.
 #[must_use]
 pub fn disk_stall_ms(tick_ms: u64, sync_limit: u64) -> u64 {
-    tick_ms * sync_limit / 2
+    tick_ms * if sync_limit == 0 { 5 } else { sync_limit } / 2
 }
 
 /// The least that can be asked for of applied transactions in memory (`commitLogCount`).
