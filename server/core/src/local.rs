@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::client::ErrorCode;
 use zk_wire::election::ServerState;
-use zk_wire::membership::{Membership, Role};
+use zk_wire::membership::Role;
 use zk_wire::quorum::Heartbeat;
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
@@ -36,6 +36,7 @@ use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 
 use ballot::Ballot;
+use configs::is_in_history;
 use disk::{After, Disk};
 use history::History;
 use resuming::Resuming;
@@ -125,14 +126,9 @@ impl Local {
         };
         if cfg.reconfig.enabled && cfg.membership.is_some() {
             // The log knows what was proposed, unless that came in a snapshot, whose tree shows what was
-            // in force. What the file has beyond the end of the log was cut off since then, or never
-            // acknowledged; but the config that a first leader names is in no log.
+            // in force. What the file has beyond the end of the log was truncated or never acknowledged.
             let last = recovery.database.last_applied();
-            let in_history = |m: &Membership| {
-                let at = Zxid::from_wire(m.version);
-                at <= last || at.counter() == 0
-            };
-            let in_file = cfg.proposed.clone().filter(in_history);
+            let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
             let seen = [in_file, config_in(&recovery.database)];
             if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
                 ensemble.propose(seen);
@@ -416,6 +412,7 @@ impl Local {
     pub(crate) fn reload(&mut self, recovery: Recovery, now: Now, out: &mut Outputs) {
         let to = recovery.database.last_applied();
         self.tail.cut(to);
+        self.drop_truncated_config(to, out);
         if self.history_last() == to {
             self.last_logged = to;
             self.history.cut(to);

@@ -15,6 +15,13 @@ fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     a.quorum_places() == b.quorum_places()
 }
 
+/// Whether a history that ends at `last` can contain the proposal of `config`. The version that a first leader assigns
+/// has counter 0 and no transaction, so it always counts.
+pub(super) fn is_in_history(config: &Membership, last: Zxid) -> bool {
+    let proposed_at = Zxid::from_wire(config.version);
+    proposed_at <= last || proposed_at.counter() == 0
+}
+
 impl Local {
     /// Whether configs are taken from others at all.
     fn reconfigurable(&self) -> bool {
@@ -25,6 +32,15 @@ impl Local {
     pub(crate) fn see_config(&mut self, next: Membership, out: &mut Outputs) {
         if self.reconfigurable() && self.ensemble.propose(next) {
             self.tell_configs(out);
+        }
+    }
+
+    /// Forgets a proposed config whose transaction was truncated. If the link fails before NEWLEADER names the leader's
+    /// config, this server could otherwise be elected and activate a config that is in no log.
+    pub(super) fn drop_truncated_config(&mut self, last: Zxid, out: &mut Outputs) {
+        let proposed = self.ensemble.proposed();
+        if proposed.is_some_and(|next| !is_in_history(next, last)) {
+            self.see_config(self.ensemble.committed().clone(), out);
         }
     }
 

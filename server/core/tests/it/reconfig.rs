@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zk_core::ConnId;
+use zk_core::{ConnId, Input};
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::membership::Membership;
@@ -383,6 +383,34 @@ fn a_proposed_config_is_found_in_the_log_when_no_file_has_it() {
     let proposed = configs.proposed.unwrap();
     let client = proposed.servers[&Sid(2)].client.clone();
     assert!(format!("{client:?}").contains("2182"), "{client:?}");
+}
+
+#[test]
+fn a_truncated_reconfiguration_is_no_longer_proposed() {
+    let mut c = three();
+    let (admin, _) = c.connect(3, None);
+    c.pause(1);
+    c.pause(2);
+    let (xid, request) = moves();
+    c.send(3, admin, xid, request);
+    c.power_fails(&[3]);
+    for sid in [1, 2] {
+        c.resume(sid, VecDeque::clear);
+        c.kill(sid);
+    }
+    for sid in [1, 2] {
+        c.start(sid);
+    }
+    c.run(3000);
+    c.boot(3);
+    c.run_until(|c| matches!(c.next(), Some((3, Input::Truncated { .. }))));
+    let proposed = |c: &Cluster| c.status(3).configs.unwrap().proposed;
+    assert!(proposed(&c).is_some());
+    c.link_breaks(3);
+    let before = c.trace.len();
+    let looks = "3 is Looking, election, leader nobody".to_owned();
+    c.run_until(|c| c.trace[before..].contains(&looks));
+    assert_eq!(proposed(&c), None);
 }
 
 /// Server 4 would elect itself in every round, and server 1, whose vote it needs, has never heard of it.
