@@ -344,6 +344,8 @@ impl Parameters {
             .pick(&[150_000, 400_000, 1_000_000, 2_500_000])
             .unwrap_or(400_000);
         let mut links = Dice::new(config.seed ^ LINK_FAULTS);
+        // A healthy disk must be able to stay below the limit.
+        let small_backlog = if slow_disk { 40_000 } else { 2_000 };
         Self {
             servers,
             clients: u8::try_from(dice.between(2, 4)).unwrap_or(2),
@@ -386,7 +388,7 @@ impl Parameters {
             wide_workload,
             heavy_workload: links.percent(5),
             disk_backlog_bytes: links
-                .pick(&[u64::MAX, u64::MAX, 2_000, 600_000])
+                .pick(&[u64::MAX, u64::MAX, small_backlog, 600_000])
                 .unwrap_or(u64::MAX),
             log_diffs,
             hold_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
