@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Fetches Apache ZooKeeper 3.9.5 and what it needs at run time: the server and the Java client
+<!-- Fetches Apache ZooKeeper 3.9.7 and what it needs at run time: the server and the Java client
      that the interop tests run. Nothing is built with it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -11,7 +11,7 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
-      <version>3.9.5</version>
+      <version>3.9.7</version>
     </dependency>
     <dependency>
       <groupId>ch.qos.logback</groupId>
@@ -29,7 +29,7 @@
       <artifactId>snappy-java</artifactId>
       <version>1.1.10.5</version>
     </dependency>
-    <!-- Part of the release, for metricsProvider.className. Its code has not changed since 3.9.4, and 3.9.5 of it
+    <!-- Part of the release, for metricsProvider.className. Its code has not changed since 3.9.4, and 3.9.7 of it
          is not in every repository. -->
     <dependency>
       <groupId>org.apache.zookeeper</groupId>

@@ -8,6 +8,7 @@ pub mod bench;
 pub mod browser;
 /// Where built tools and the state of clusters are kept.
 pub mod cache;
+pub mod certificates;
 pub mod cluster;
 pub mod disk_faults;
 pub mod docs;

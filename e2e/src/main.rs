@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
+use quorate_e2e::certificates;
 use quorate_e2e::cluster::{self, Layout, network};
 use quorate_e2e::disk_faults;
 use quorate_e2e::docs;
@@ -82,6 +83,8 @@ enum Job {
     Overload(overload::Plan),
     /// Give each role a hung disk, a slow disk, or one-way loss on a port, while clients write.
     Gray(gray::Plan),
+    /// Compare which keys and certificates Apache and Quorate accept, from clients and from other servers.
+    Certificates(certificates::Plan),
     /// Take the screenshots for docs/images.
     Pictures(pictures::Arguments),
     /// Build the book of docs/, and check its links.
@@ -273,6 +276,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::Limits(plan) => limits::run(&progress, &plan)?,
         Job::Overload(plan) => overload::run(&progress, &plan)?,
         Job::Gray(plan) => gray::run(&progress, &plan)?,
+        Job::Certificates(plan) => certificates::run(&progress, &plan)?,
         Job::Transfers(plan) => transfers::run(&progress, &plan)?,
         Job::Twin(job) => twin::job::run(&progress, &job)?,
     }

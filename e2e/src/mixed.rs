@@ -21,6 +21,9 @@ pub struct Arguments {
     /// Run only a short test: each kind of leader once, and one partition.
     #[arg(long)]
     pub short: bool,
+    /// Use TLS between the servers, with host name verification.
+    #[arg(long)]
+    pub tls: bool,
     /// Start no new mix after this many minutes.
     #[arg(long, default_value_t = 60)]
     pub minutes: u64,
@@ -61,7 +64,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         if began.elapsed() > Duration::from_secs(arguments.minutes * 60) {
             break;
         }
-        let summary = scenario::run(progress, mix, arguments.short, arguments.seed)
+        let summary = scenario::run(progress, mix, arguments)
             .with_context(|| format!("mix {mix}, seed {}", arguments.seed))?;
         done += 1;
         println!(

@@ -247,6 +247,7 @@ pub(crate) fn voter(
         ip: Some(IpAddr::V4(Ipv4Addr::new(10, 244, id, 2))),
         report: Some(MemberReport {
             server_id: id,
+            peer_failure: None,
             instance_id: "first".to_owned(),
             role: if id == leader {
                 ReportedRole::Leader

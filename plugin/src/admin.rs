@@ -1,11 +1,10 @@
-//! The admin port of a server: its status, and the request to transfer the leadership. What comes through a
-//! port-forward comes from loopback inside of the pod, and so the server does what it says.
+//! The admin port of a server, through a port-forward: its status, and the request to transfer the leadership.
 
 use std::time::Duration;
 
 use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::header::HOST;
+use hyper::header::{AUTHORIZATION, HOST};
 use hyper::{Method, Request, StatusCode};
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT, BackupPage, http};
 use serde::Deserialize;
@@ -13,9 +12,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::forward;
 use crate::report::Report;
 use crate::text::clean;
+use crate::{exec, forward};
 
 /// How long one server may take to tell its status, the way to it included.
 const STATUS_WITHIN: Duration = Duration::from_secs(4);
@@ -25,6 +24,10 @@ const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
 
 /// How long the last writes may take to the store.
 const BACKUP_WITHIN: Duration = Duration::from_secs(120);
+
+/// The container of the server, and the command in it that prints the admin token.
+const CONTAINER: &str = "quorate";
+const PRINT_TOKEN: [&str; 3] = ["/quorate", "admin-token", "/data"];
 
 /// Longest answer that is taken, bytes.
 const ANSWER_LEN_MAX: usize = 1024 * 1024;
@@ -38,7 +41,7 @@ pub async fn status(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Rep
         let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT)
             .await
             .map_err(|failure| failure.to_string())?;
-        ask(&mut forwarded.stream, Method::GET, "/v1/status").await
+        ask(&mut forwarded.stream, Method::GET, "/v1/status", None).await
     };
     let (status, body) = tokio::time::timeout(STATUS_WITHIN, exchange)
         .await
@@ -68,17 +71,25 @@ pub async fn transfer(
     if let Some(target) = target {
         path = format!("{path}&target={target}");
     }
-    let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT).await?;
     let silent = |why| Failure::Silent {
         pod: pod.to_owned(),
         why,
     };
     let within = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
-    let exchange = ask(&mut forwarded.stream, Method::POST, &path);
-    let (status, body) = tokio::time::timeout(within, exchange)
-        .await
-        .map_err(|_| silent(format!("no answer within {} s", within.as_secs())))?
-        .map_err(silent)?;
+    let post = async |token: Option<&str>| {
+        let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT).await?;
+        let exchange = ask(&mut forwarded.stream, Method::POST, &path, token);
+        let answer = tokio::time::timeout(within, exchange).await;
+        answer
+            .map_err(|_| silent(format!("no answer within {} s", within.as_secs())))?
+            .map_err(silent)
+    };
+    let (mut status, mut body) = post(None).await?;
+    // Servers that trust loopback need no token, and so no permission for pods/exec.
+    if status == StatusCode::UNAUTHORIZED {
+        let token = exec::run(cluster, pod, CONTAINER, &PRINT_TOKEN.map(str::to_owned)).await?;
+        (status, body) = post(Some(token.trim())).await?;
+    }
     read_transfer(status, &body).map_err(|why| Failure::Refused {
         pod: pod.to_owned(),
         why,
@@ -117,7 +128,7 @@ pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Bac
         pod: pod.to_owned(),
         why,
     };
-    let exchange = ask(&mut forwarded.stream, Method::POST, "/v1/backup");
+    let exchange = ask(&mut forwarded.stream, Method::POST, "/v1/backup", None);
     let (status, body) = tokio::time::timeout(BACKUP_WITHIN, exchange)
         .await
         .map_err(|_| silent(format!("no answer within {} s", BACKUP_WITHIN.as_secs())))?
@@ -139,14 +150,23 @@ fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupPage, String> {
 }
 
 /// One HTTP exchange over a connection; what went wrong in words.
-async fn ask<S>(stream: S, method: Method, path: &str) -> Result<(StatusCode, Bytes), String>
+async fn ask<S>(
+    stream: S,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+) -> Result<(StatusCode, Bytes), String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let request = Request::builder()
+    let mut request = Request::builder()
         .method(method)
         .uri(path)
-        .header(HOST, "localhost")
+        .header(HOST, "localhost");
+    if let Some(token) = token {
+        request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+    }
+    let request = request
         .body(Full::new(Bytes::new()))
         .map_err(|error| format!("cannot send the request: {error}"))?;
     http::over(stream, request, ANSWER_LEN_MAX)
@@ -174,7 +194,7 @@ mod tests {
             drop(theirs);
             String::from_utf8_lossy(&asked[..len]).into_owned()
         };
-        tokio::join!(serve, ask(ours, method, path))
+        tokio::join!(serve, ask(ours, method, path, None))
     }
 
     #[tokio::test]

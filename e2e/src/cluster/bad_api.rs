@@ -204,7 +204,7 @@ impl Proxy {
         let key = PrivateKeyDer::from_pem_file(&key).context("the API server's key")?;
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(chain.clone());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let client = rustls::ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

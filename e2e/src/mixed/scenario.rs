@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Summary;
+use super::{Arguments, Summary};
+use crate::certificates::pki::Pki;
 use crate::lab::{Lab, Mix, check};
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
@@ -48,16 +49,20 @@ struct Scenario<'a> {
 ///
 /// # Errors
 /// See [`super::run`].
-pub(super) fn run(progress: &Progress, mix: &Mix, short: bool, seed: u64) -> Result<Summary> {
+pub(super) fn run(progress: &Progress, mix: &Mix, arguments: &Arguments) -> Result<Summary> {
     progress.say(format!("mix {mix}"));
+    let tls = format!("sslQuorum={}", arguments.tls);
     let settings = Settings {
-        extra: ["snapCount=700", "initLimit=40", "syncLimit=6"]
+        extra: ["snapCount=700", "initLimit=40", "syncLimit=6", &tls]
             .map(str::to_owned)
             .to_vec(),
         in_memory: true,
         ..Settings::default()
     };
-    Lab::in_network(mix, &settings, seed)?.run(|lab| {
+    Lab::in_network(mix, &settings, arguments.seed)?.run(|lab| {
+        if arguments.tls {
+            use_tls(lab)?;
+        }
         lab.start_servers()?;
         lab.start_load(WRITERS, PAUSE)?;
         let mut scenario = Scenario {
@@ -66,9 +71,29 @@ pub(super) fn run(progress: &Progress, mix: &Mix, short: bool, seed: u64) -> Res
             lab,
             summary: Summary::default(),
         };
-        scenario.play(short)?;
+        scenario.play(arguments.short)?;
         scenario.end()
     })
+}
+
+/// Gives each server a certificate for its own address.
+fn use_tls(lab: &mut Lab) -> Result<()> {
+    let pki = Pki::new(&lab.server(1)?.config_path().with_file_name("pki"))?;
+    let trusted = pki.usual_authority()?;
+    for server in &mut lab.ensemble.servers {
+        let own = pki.usual_identity(
+            &format!("server-{}", server.id),
+            server.client_address().ip(),
+        )?;
+        server.give_properties(&[
+            format!("zookeeper.ssl.quorum.keyStore.location={}", own.display()),
+            format!(
+                "zookeeper.ssl.quorum.trustStore.location={}",
+                trusted.display()
+            ),
+        ]);
+    }
+    Ok(())
 }
 
 impl Scenario<'_> {

@@ -1,4 +1,4 @@
-//! Apache ZooKeeper 3.9.5: its jars, fetched once with Maven, and the command that runs a server.
+//! Apache ZooKeeper 3.9.7: its jars, fetched once with Maven, and the command that runs a server.
 
 use std::ffi::OsString;
 use std::fs;

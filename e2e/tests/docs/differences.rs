@@ -147,6 +147,14 @@ fn each_difference_has_its_test() {
 }
 
 #[test]
+fn each_vulnerability_has_its_test() {
+    let page = fs::read_to_string(root().join("docs/cves.md")).unwrap();
+    assert!(rows(&page).len() > 15, "{} rows", rows(&page).len());
+    let wrong = wrong(&page);
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
 fn tests_that_there_are_not_are_found() {
     const HERE: &str = "e2e/tests/docs/differences.rs";
     const CREATES: &str = "e2e/twin/creates.txt";

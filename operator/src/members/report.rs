@@ -57,6 +57,8 @@ pub struct MemberReport {
     pub settings: Option<SettingsPage>,
     /// The learners as the leader sees them; empty elsewhere.
     pub learners: Vec<Learner>,
+    /// A recent failure of TLS or SASL with another server.
+    pub peer_failure: Option<String>,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -76,6 +78,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             history: History::deserialize(StrDeserializer::<Error>::new(&page.history))?,
             zxid_logged: page.zxid_logged,
             restored: page.restored,
+            peer_failure: page.peer_failures.into_iter().flatten().next(),
             migration: page.migration,
             config: ReportedConfig {
                 version,

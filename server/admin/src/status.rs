@@ -63,6 +63,9 @@ pub struct StatusPage<Id = i64> {
     pub learners: Vec<LearnerPage<Id>>,
     /// The election, while this server looks for a leader.
     pub election: Option<ElectionPage>,
+    /// Failures of TLS or SASL with other servers in the last seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer_failures: Option<Vec<String>>,
     /// Since the process began.
     pub uptime_ms: u64,
 }

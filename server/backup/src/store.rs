@@ -79,7 +79,7 @@ impl Store {
         let parsed = Url::parse(url).map_err(|e| bad(e.to_string()))?;
         let (scheme, folder) = ObjectStoreScheme::parse(&parsed).map_err(|e| bad(e.to_string()))?;
         // An error says that there is one already.
-        drop(rustls::crypto::ring::default_provider().install_default());
+        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
         let inner = match scheme {
             ObjectStoreScheme::Local => Ok(Arc::new(LocalFileSystem::new().with_fsync(true)) as _),
             ObjectStoreScheme::AmazonS3 => {

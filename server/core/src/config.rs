@@ -150,6 +150,17 @@ pub struct ClientLimits {
     pub identities_bytes: u64,
     /// Bytes of transactions that may wait for this server's disk.
     pub disk_backlog_bytes: u64,
+    /// Limits of one multiRead.
+    pub multi_read: MultiReadLimits,
+}
+
+/// Beyond these limits, a whole multiRead fails with `BADARGUMENTS`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct MultiReadLimits {
+    /// `multiRead.maxOps`.
+    pub ops: Option<u64>,
+    /// `multiRead.maxResponseBytes`: the data, and each name with 4 bytes more.
+    pub bytes: Option<u64>,
 }
 
 impl Default for ClientLimits {
@@ -162,6 +173,7 @@ impl Default for ClientLimits {
             txn_bytes: u64::MAX,
             identities_bytes: u64::MAX,
             disk_backlog_bytes: u64::MAX,
+            multi_read: MultiReadLimits::default(),
         }
     }
 }

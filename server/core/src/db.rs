@@ -34,7 +34,7 @@ pub use recovery::{Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
 pub(crate) use acl::acl_weight;
 pub(crate) use config_node::{config_in, config_of, parse_config};
 pub(crate) use digest::{node_digest, restated_digest};
-pub(crate) use node::{Node, container_owner, owner_session, ttl_of, ttl_owner};
+pub(crate) use node::{Node, container_owner, ttl_of, ttl_owner};
 pub(crate) use path::{is_valid, parent_of};
 pub use quota::QuotaTotals;
 pub(crate) use quota::{Figures, recounted_by};

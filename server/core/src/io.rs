@@ -9,7 +9,7 @@ use zk_wire::election::Notification;
 use zk_wire::quorum::Packet;
 use zk_wire::{DecodeError, Epoch, Id, SessionId, Sid, Xid, Zxid};
 
-use crate::config::{AuthSettings, Credentials};
+use crate::config::{AuthSettings, ClientLimits, Credentials};
 use crate::db::{Database, Entry, Recent, Recovery};
 use crate::ensemble::Configs;
 use crate::sasl::{Judged, NONCE_LEN};
@@ -390,7 +390,7 @@ pub struct LargeRead {
     pub(crate) identities: Arc<[Id]>,
     pub(crate) settings: Arc<AuthSettings>,
     pub(crate) db: Database,
-    pub(crate) bytes_max: u64,
+    pub(crate) limits: ClientLimits,
 }
 
 /// The result of a [`LargeRead`].

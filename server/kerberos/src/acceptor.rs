@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use der::{Decode, Tagged};
+use zeroize::Zeroizing;
 
 use crate::context::{Context, Side};
 use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
@@ -160,7 +161,7 @@ fn ticket_of<'a>(request: &ApReq<'a>) -> Result<Ticket<'a>, Refused> {
     ticket.ok_or(Refused::Damaged(what))
 }
 
-fn open_ticket(ticket: &Ticket, service: Service) -> Result<Vec<u8>, Refused> {
+fn open_ticket(ticket: &Ticket, service: Service) -> Result<Zeroizing<Vec<u8>>, Refused> {
     let sealed = &ticket.part;
     let (what, number) = ("the ticket", sealed.enctype);
     let enctype = Enctype::from_number(number).ok_or(Refused::Enctype { what, number })?;

@@ -6,6 +6,7 @@ use cts::{CbcCs3, Decrypt, Encrypt, KeyIvInit};
 use hmac::{Hmac, Mac};
 use sha1::Sha1;
 use sha2::{Sha256, Sha384};
+use zeroize::Zeroizing;
 
 const BLOCK_LEN: usize = 16;
 
@@ -135,11 +136,11 @@ fn tag<M: Mac>(mac: M) -> Vec<u8> {
     mac.finalize().into_bytes().to_vec()
 }
 
-/// A key, as long as its type wants it.
+/// A key of the length of its type. It is overwritten when it is dropped, like the keys that are derived from it.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Key {
     enctype: Enctype,
-    bytes: Vec<u8>,
+    bytes: Zeroizing<Vec<u8>>,
 }
 
 /// No log shows a key.
@@ -155,7 +156,7 @@ impl Key {
         let bytes = Some(bytes).filter(|bytes| bytes.len() == enctype.key_len())?;
         Some(Self {
             enctype,
-            bytes: bytes.to_vec(),
+            bytes: bytes.to_vec().into(),
         })
     }
 
@@ -193,7 +194,7 @@ impl Key {
     }
 
     /// Decrypts; `None`: it was encrypted with another key, for another purpose, or is damaged.
-    pub(crate) fn decrypt(&self, usage: u32, cipher: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn decrypt(&self, usage: u32, cipher: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let len = cipher.len().checked_sub(self.enctype.mac_len())?;
         let (cipher, mac) = cipher.split_at_checked(len)?;
         // Nothing is encrypted that has no byte behind the random ones.
@@ -206,7 +207,8 @@ impl Key {
             return None;
         }
         let key = self.derive(usage, Purpose::Encryption);
-        let mut data = cipher.to_vec();
+        // Tickets contain session keys.
+        let mut data = Zeroizing::new(cipher.to_vec());
         match self.enctype {
             Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => open::<Aes128>(&key, &mut data),
             Enctype::Aes256Sha1 | Enctype::Aes256Sha2 => open::<Aes256>(&key, &mut data),
@@ -232,16 +234,16 @@ impl Key {
         self.enctype.is_mac(&key, parts, checksum)
     }
 
-    fn derive(&self, usage: u32, purpose: Purpose) -> Vec<u8> {
+    fn derive(&self, usage: u32, purpose: Purpose) -> Zeroizing<Vec<u8>> {
         let [a, b, c, d] = usage.to_be_bytes();
         let constant = [a, b, c, d, purpose as u8];
-        match (self.enctype, purpose) {
+        Zeroizing::new(match (self.enctype, purpose) {
             (Enctype::Aes128Sha1, _) => chained::<Aes128>(&self.bytes, &constant, 16),
             (Enctype::Aes256Sha1, _) => chained::<Aes256>(&self.bytes, &constant, 32),
             (Enctype::Aes128Sha2, _) => self.hashed(&constant, 16),
             (Enctype::Aes256Sha2, Purpose::Encryption) => self.hashed(&constant, 32),
             (Enctype::Aes256Sha2, _) => self.hashed(&constant, 24),
-        }
+        })
     }
 
     /// KDF-HMAC-SHA2 of RFC 8009, section 3.
@@ -324,7 +326,7 @@ mod tests {
     fn derives(enctype: Enctype, base: &str, keys: [&str; 3]) {
         let key = Key::new(enctype, &hex(base)).unwrap();
         let purposes = [Purpose::Checksum, Purpose::Encryption, Purpose::Integrity];
-        let derived = purposes.map(|purpose| key.derive(2, purpose));
+        let derived = purposes.map(|purpose| key.derive(2, purpose).to_vec());
         assert_eq!(derived, keys.map(hex), "{enctype}");
     }
 
@@ -374,7 +376,7 @@ mod tests {
             let plain = hex("000102030405");
             let found = key.encrypt(2, &plain, confounder);
             assert_eq!(found, hex(cipher), "{enctype}");
-            assert_eq!(key.decrypt(2, &found), Some(plain), "{enctype}");
+            assert_eq!(key.decrypt(2, &found), Some(plain.into()), "{enctype}");
         }
     }
 
@@ -385,7 +387,11 @@ mod tests {
             for len in [1, 15, 16, 17, 32, 100] {
                 let plain = vec![7; len];
                 let cipher = key(1).encrypt(11, &plain, [9; CONFOUNDER_LEN]);
-                assert_eq!(key(1).decrypt(11, &cipher), Some(plain), "{enctype} {len}");
+                assert_eq!(
+                    key(1).decrypt(11, &cipher),
+                    Some(plain.into()),
+                    "{enctype} {len}"
+                );
                 assert_eq!(key(2).decrypt(11, &cipher), None, "{enctype} {len}");
                 assert_eq!(key(1).decrypt(12, &cipher), None, "{enctype} {len}");
                 for at in 0..cipher.len() {

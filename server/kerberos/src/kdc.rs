@@ -22,6 +22,9 @@ pub const ANSWER_LEN_MAX: usize = 256 * 1024;
 /// The kind of proof that is a time, encrypted with the client's key.
 const ENCRYPTED_TIME: i32 = 2;
 
+/// The error code `KDC_ERR_SVC_UNAVAILABLE`.
+const SVC_UNAVAILABLE: i32 = 29;
+
 /// Kinds of names: a user's, and a service with its host.
 const USER: i32 = 1;
 const SERVICE: i32 = 3;
@@ -39,6 +42,9 @@ pub enum NoTicket {
         /// What it says, and what helps.
         why: String,
     },
+    /// `KDC_ERR_SVC_UNAVAILABLE`: another KDC may answer.
+    #[error("the KDC is unavailable")]
+    Unavailable,
     /// The keytab has nothing to ask with.
     #[error("the keytab has no usable key of {0}")]
     NoKey(String),
@@ -264,6 +270,9 @@ impl<'a> Question<'a> {
     pub fn answered(&self, answer: &[u8]) -> Result<Credential, NoTicket> {
         const WHAT: &str = "the ticket";
         if let Ok(error) = decoded::<KrbError>(tags::KRB_ERROR, answer, WHAT) {
+            if error.code == SVC_UNAVAILABLE {
+                return Err(NoTicket::Unavailable);
+            }
             return Err(NoTicket::Refused {
                 client: self.client.to_string(),
                 service: self.service.to_string(),

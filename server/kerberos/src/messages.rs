@@ -5,6 +5,7 @@ use std::time::Duration;
 use der::asn1::{AnyRef, ApplicationRef, BitStringRef, GeneralizedTime, OctetStringRef};
 use der::{Decode, DecodeValue, Encode, EncodeValue, FixedTag, Header, Length, Reader, Sequence};
 use der::{SliceReader, Tag, TagMode, TagNumber, Writer};
+use zeroize::Zeroizing;
 
 use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
 use crate::error::Refused;
@@ -105,7 +106,7 @@ impl Encrypted<'_> {
         key: &Key,
         usage: u32,
         what: &'static str,
-    ) -> Result<Vec<u8>, Refused> {
+    ) -> Result<Zeroizing<Vec<u8>>, Refused> {
         let plain = Some(key).filter(|key| key.enctype().number() == self.enctype);
         let plain = plain.and_then(|key| key.decrypt(usage, self.cipher.as_bytes()));
         plain.ok_or(Refused::Damaged(what))

@@ -73,7 +73,8 @@ fn counted(text: &[u8]) -> Vec<u8> {
 }
 
 /// An entry of a keytab, without its length.
-pub(crate) fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: &[u8]) -> Vec<u8> {
+#[must_use]
+pub fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: &[u8]) -> Vec<u8> {
     let count = u16::try_from(principal.parts.len()).expect(SHORT);
     let mut out = count.to_be_bytes().to_vec();
     out.extend(counted(principal.realm.as_bytes()));
@@ -89,7 +90,8 @@ pub(crate) fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: 
 }
 
 /// A keytab of such entries.
-pub(crate) fn keytab(entries: &[Vec<u8>]) -> Vec<u8> {
+#[must_use]
+pub fn keytab(entries: &[Vec<u8>]) -> Vec<u8> {
     let mut out = vec![5, 2];
     for entry in entries {
         out.extend(i32::try_from(entry.len()).expect(SHORT).to_be_bytes());

@@ -19,6 +19,7 @@ mod restore;
 mod routes;
 mod sites;
 mod status;
+pub mod token;
 mod transfer;
 mod way;
 

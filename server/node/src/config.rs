@@ -7,6 +7,7 @@
 mod audit;
 mod auth;
 mod dynamic;
+mod env_file;
 mod error;
 mod flags;
 mod identity;

@@ -26,6 +26,7 @@ use crate::migration;
 use crate::net::client_port::{Client, LongRequests, tell_closed};
 use crate::net::nonce;
 use crate::net::outbox::Unread;
+use crate::net::peer_failures::PeerFailures;
 use crate::net::tls::Contexts;
 use crate::observability::history::History;
 use crate::observability::metrics::{Limit, Metrics};
@@ -109,6 +110,10 @@ pub struct ServerContext {
     pub may_leave: watch::Sender<bool>,
     /// Keys and certificates of the admin port, where it speaks HTTPS.
     pub admin_tls: OnceLock<Arc<Contexts>>,
+    /// Recent failures of TLS and SASL between servers.
+    pub peer_failures: Arc<PeerFailures>,
+    /// The credential of callers of the admin port who can read the data directory.
+    pub admin_token: String,
     in_force: ArcSwap<InForce>,
     visitors: AtomicU64,
     trace_mask: AtomicI64,
@@ -147,10 +152,7 @@ impl ServerContext {
             in_force: ArcSwap::from_pointee(InForce::at_start(settings.runtime.clone())),
             settings,
             reading: Reading::default(),
-            instance_id: nonce::fresh()
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect(),
+            instance_id: nonce::text(),
             telemetry,
             queries,
             transfers: watch::Sender::new(None),
@@ -162,6 +164,8 @@ impl ServerContext {
             long_requests: LongRequests::new(shares.requests_bytes),
             may_leave: watch::Sender::new(false),
             admin_tls: OnceLock::new(),
+            peer_failures: Arc::default(),
+            admin_token: nonce::text(),
             visitors: AtomicU64::new(0),
             trace_mask: AtomicI64::new(TRACE_MASK),
             last_snapshot: Mutex::new((Zxid::ZERO, clock.wall_ms())),

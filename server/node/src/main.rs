@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand, ValueEnum};
+use quorate_server::admin::token;
 use quorate_server::backup::{self, Backup, RestoreArguments};
 use quorate_server::config::PodIdentity;
 use quorate_server::inspect;
@@ -78,6 +79,11 @@ enum Command {
         /// URL of its admin port
         #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
         admin: String,
+    },
+    /// Print the token with which a caller of the admin port counts as local
+    AdminToken {
+        /// Data directory of the running server
+        data_dir: PathBuf,
     },
     /// Read and change znodes with the commands of zkCli; see `quorate cli --help`
     #[command(disable_help_flag = true)]
@@ -157,6 +163,9 @@ fn main() -> ExitCode {
             backup::restore(what)
         }
         Command::Status { admin } => report(status::print(&admin)),
+        Command::AdminToken { data_dir } => {
+            report(token::read(&data_dir).map(|token| println!("{token}")))
+        }
         Command::Dev { servers, dir, port } => report(dev::run(servers, &dir, port)),
     };
     ExitCode::from(u8::try_from(code).unwrap_or(1))

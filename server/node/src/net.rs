@@ -12,5 +12,6 @@ pub(crate) mod messages;
 pub mod nonce;
 pub mod outbox;
 pub mod peer_auth;
+pub mod peer_failures;
 pub mod quorum_port;
 pub mod tls;

@@ -54,13 +54,14 @@ pub fn print(admin: &str) -> Result<(), StatusError> {
 /// # Errors
 /// No status to be had.
 pub fn fetch(admin: &str) -> Result<serde_json::Value, StatusError> {
-    request(admin, "GET /v1/status", ANSWER_MAX)
+    request(admin, "GET /v1/status", None, ANSWER_MAX)
 }
 
 /// Sends a method and a path without a body, and reads the answer as JSON.
 pub(crate) fn request(
     admin: &str,
     line: &str,
+    token: Option<&str>,
     within: Duration,
 ) -> Result<serde_json::Value, StatusError> {
     let address = admin
@@ -85,9 +86,12 @@ pub(crate) fn request(
         stream.set_read_timeout(Some(within))?;
         stream.set_write_timeout(Some(ANSWER_MAX))?;
         let host = &address;
+        let login = token
+            .map(|token| format!("Authorization: Bearer {token}\r\n"))
+            .unwrap_or_default();
         write!(
             stream,
-            "{line} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"
+            "{line} HTTP/1.1\r\nHost: {host}\r\n{login}Connection: close\r\n\r\n"
         )?;
         let mut answer = String::new();
         stream.take(ANSWER_LEN_MAX).read_to_string(&mut answer)?;

@@ -114,11 +114,10 @@ impl Sid {
         self.0 & 0xff
     }
 
-    /// Whether a server can have this id: nodes of sessions with 255 in their ids would be taken for nodes with a
-    /// time to live. Of a list of members, `Membership::check_ids` says more.
+    /// Whether a server can have this id. `Membership::check_ids` has the rules for a list of members.
     #[must_use]
     pub const fn is_usable(self) -> bool {
-        self.0 >= 0 && self.in_sessions() != 0xff
+        self.0 >= 0
     }
 }
 

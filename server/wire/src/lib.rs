@@ -23,7 +23,7 @@ pub mod text_file;
 pub mod txn;
 
 /// The release of Apache ZooKeeper that everything is compared with.
-pub const APACHE_VERSION: &str = "3.9.5";
+pub const APACHE_VERSION: &str = "3.9.7";
 
 pub use data::{Acl, Id, Stat, StatPersisted};
 pub use error::DecodeError;

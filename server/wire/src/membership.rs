@@ -121,19 +121,15 @@ impl Membership {
     /// The server that needs another id.
     pub fn check_ids(&self) -> Result<(), DecodeError> {
         let bad = |sid: &Sid, why: String| {
-            let remedy = "give it an id from 1 to 254, in its server line and its myid";
+            let remedy = "give it an id from 1 to 255, in its server line and its myid";
             Err(DecodeError::Invalid(format!(
                 "server {sid}: {why}; {remedy}"
             )))
         };
         let mut bytes = BTreeMap::new();
         for sid in self.servers.keys() {
-            if sid.0 < 0 {
-                return bad(sid, "an id is not negative".into());
-            }
             if !sid.is_usable() {
-                let why = "nodes of its sessions would be mistaken for TTL nodes";
-                return bad(sid, why.into());
+                return bad(sid, "an id is not negative".into());
             }
             if let Some(other) = bytes.insert(sid.in_sessions(), sid) {
                 let why = format!("its sessions would get the same ids as those of server {other}");
@@ -272,11 +268,13 @@ mod tests {
             let members = Membership::parse(&lines.collect::<String>()).unwrap();
             members.check_ids().map_err(|e| e.to_string())
         };
-        assert_eq!(check(&[0, 1, 2, 254, 1001, 1002, i64::MAX - 2]), Ok(()));
+        assert_eq!(
+            check(&[0, 1, 2, 254, 255, 1001, 1002, i64::MAX - 2]),
+            Ok(())
+        );
         for (ids, named) in [
             (&[1, 257][..], "server 257"),
-            (&[255], "server 255"),
-            (&[511], "server 511"),
+            (&[255, 511], "server 511"),
             (&[-1], "server -1"),
         ] {
             let said = check(ids).unwrap_err();

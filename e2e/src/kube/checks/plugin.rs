@@ -11,7 +11,8 @@ use super::faults::{delete_by_force, wait_replaced};
 use super::{Bench, READY_LIMIT};
 use crate::kube::binary;
 use crate::kube::zke::{pod_name, uids};
-use crate::peers::{Client, wait_for};
+use crate::peers::{Client, Process, ports, wait_for};
+use crate::plain_http;
 use crate::shell;
 
 /// Time-out of the sessions, and the longest wait for a reply.
@@ -117,6 +118,42 @@ fn shows_who_is_away(bench: &Bench<'_>, leader: &str) -> Result<String> {
     Ok(away)
 }
 
+/// A port-forward is a proxy that connects from the pod's loopback address, as the sidecar of a mesh does.
+fn a_local_proxy_changes_nothing(bench: &Bench<'_>, pod: &str) -> Result<()> {
+    let port = ports::free()?;
+    let mut command = bench.zke.kubectl.command(&[
+        "port-forward",
+        "--namespace",
+        bench.zke.namespace,
+        pod,
+        &format!("{port}:8080"),
+    ]);
+    let log = tempfile::NamedTempFile::new()?;
+    let mut proxy = Process::start(&mut command, log.path())?;
+    let routes = [
+        "log/level",
+        "leader/transfer",
+        "form",
+        "migration",
+        "reconfig",
+        "restore",
+    ]
+    .map(|route| format!("POST /v1/{route}"));
+    for route in routes
+        .iter()
+        .map(String::as_str)
+        .chain(["POST /commands/restore", "GET /commands/stat_reset"])
+    {
+        let request = format!("{route} HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
+        let answer = wait_for("the proxy", SESSION, || {
+            plain_http::answer(([127, 0, 0, 1], port).into(), &request, SESSION, 4096)
+                .map_err(|e| e.to_string())
+        })?;
+        ensure!(answer.contains(" 401 "), "{route}: {answer}");
+    }
+    proxy.kill()
+}
+
 /// Transfers the leadership to the server in this pod while a session is open on each server.
 fn lead_moves(bench: &Bench<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
@@ -125,6 +162,7 @@ fn lead_moves(bench: &Bench<'_>, to: &str) -> Result<()> {
         .into_iter()
         .map(open)
         .collect::<Result<Vec<_>, _>>()?;
+    a_local_proxy_changes_nothing(bench, to)?;
     let said = plugin(bench, &["transfer", bench.zke.name, "--to", to])?;
     ensure!(
         said.contains(&format!("leadership transferred to {to}")),

@@ -103,7 +103,7 @@ pub(super) fn client_trusting(pem: &str) -> Result<Arc<ClientConfig>> {
         roots.add(authority?)?;
     }
     ensure!(!roots.is_empty(), "no authority in {pem:?}");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

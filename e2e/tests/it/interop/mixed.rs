@@ -105,6 +105,7 @@ fn mixed_ensembles_lose_nothing() -> Result<()> {
         &mixed::Arguments {
             mixes: vec!["aqq/a".parse()?, "qaa/q".parse()?],
             short: true,
+            tls: false,
             minutes: 5,
             seed: 1,
         },

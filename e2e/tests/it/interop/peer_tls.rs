@@ -6,7 +6,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_e2e::certificates::{self, Plan};
 use quorate_e2e::peers::{Ensemble, Kind, Settings, wait_for};
+use quorate_e2e::progress::Progress;
 use tempfile::TempDir;
 
 use super::tls::Authority;
@@ -115,6 +117,27 @@ fn an_ensemble_moves_to_tls_one_server_at_a_time() -> Result<()> {
     }
     equal_trees(&ensemble)?;
     Ok(())
+}
+
+#[test]
+fn each_certificate_is_accepted_or_refused_with_its_cause() -> Result<()> {
+    let _shared = shared();
+    certificates::run(
+        &Progress::default(),
+        &Plan {
+            only: Vec::new(),
+            alone: true,
+        },
+    )
+}
+
+#[test]
+fn apache_judges_old_certificates_and_keys_alike() -> Result<()> {
+    let _shared = shared();
+    let only = ["common name of version 1", "PBES1 with 3DES"]
+        .map(str::to_owned)
+        .into();
+    certificates::run(&Progress::default(), &Plan { only, alone: false })
 }
 
 const JAAS: &str = "

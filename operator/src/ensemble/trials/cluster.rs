@@ -337,6 +337,7 @@ impl Cluster {
         let runs = |pod: &Pod| pod.server_id == id && pod.running && pod.ends_at.is_none();
         self.pods.values().any(runs).then(|| MemberReport {
             server_id: id,
+            peer_failure: None,
             instance_id: String::new(),
             role: if lead.is_some() {
                 ReportedRole::Observer

@@ -10,7 +10,7 @@ use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, TxnHeader};
 use zk_wire::{Acl, SessionId, Stat, StatPersisted, Zxid};
 
 use super::acl::AclList;
-use super::node::{Head, client_stat, container_owner, owner_session, ttl_owner};
+use super::node::{Head, client_stat, container_owner, ttl_of, ttl_owner};
 use super::path::parent_of;
 use super::{Database, node_digest, restated_digest};
 
@@ -210,7 +210,7 @@ impl Database {
         acl_id: i64,
         stat: StatPersisted,
     ) -> Option<Head> {
-        let head = Head::new(path, data, acl_id, stat);
+        let head = self.new_head(path, data, acl_id, stat);
         if !self.tree.add(path, &head, data) {
             return None;
         }
@@ -218,12 +218,27 @@ impl Database {
         Some(head)
     }
 
+    /// The head of a node without children.
+    pub(super) fn new_head(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl_id: i64,
+        stat: StatPersisted,
+    ) -> Head {
+        let mut head = Head::new(path, data, acl_id, stat);
+        let owner = stat.ephemeral_owner;
+        head.is_ephemeral |=
+            ttl_of(owner).is_some() && self.session_timeout_ms(SessionId(owner)).is_some();
+        head
+    }
+
     /// Notes what the state has of a new node beside the tree.
     pub(super) fn count_in(&mut self, path: &str, data: Option<&[u8]>, head: &Head) {
         let owner = head.stat.ephemeral_owner;
         self.approximate_data_bytes += len_of(data) + path.len() as u64;
         self.digest = self.digest.wrapping_add(u64::from(head.digest));
-        if let Some(session) = owner_session(owner) {
+        if let Some(session) = head.owner() {
             self.owners.own(session, path);
         } else if owner != 0 {
             self.containers_and_ttls.insert(path.as_bytes(), &[], None);
@@ -265,11 +280,7 @@ impl Database {
             ..StatPersisted::default()
         };
         let Some(head) = self.add(&c.path, c.data.as_deref(), acl_id, stat) else {
-            let mut before = acl_id;
-            self.tree.edit(&c.path, |head| {
-                before = std::mem::replace(&mut head.acl_id, acl_id);
-            });
-            self.acls.release(before);
+            self.create_again(ctx, c, acl_id);
             if is_plain(c) && !c.create2 {
                 self.edit(parent_path, raise);
             }
@@ -291,6 +302,23 @@ impl Database {
             path: c.path.clone(),
             stat: client_stat(&head, data_len),
             create2: c.create2 || !is_plain(c),
+        }
+    }
+
+    /// Repeats a create over a fuzzy snapshot, whose ACL and session tables may be older than the node.
+    fn create_again(&mut self, ctx: Ctx, c: &CreateTxn, acl_id: i64) {
+        let (mut before, mut is_adopted) = (acl_id, false);
+        self.tree.edit(&c.path, |head| {
+            before = std::mem::replace(&mut head.acl_id, acl_id);
+            is_adopted = c.kind == CreateKind::Ephemeral
+                && head.stat.ephemeral_owner == ctx.session.0
+                && !head.is_ephemeral;
+            head.is_ephemeral |= is_adopted;
+        });
+        self.acls.release(before);
+        if is_adopted {
+            self.containers_and_ttls.remove(c.path.as_bytes());
+            self.owners.own(ctx.session, &c.path);
         }
     }
 
@@ -316,7 +344,7 @@ impl Database {
         self.tree.remove(path);
         self.digest = self.digest.wrapping_sub(u64::from(head.digest));
         self.approximate_data_bytes -= data_len + path.len() as u64;
-        if let Some(session) = owner_session(head.stat.ephemeral_owner) {
+        if let Some(session) = head.owner() {
             self.owners.disown(session, path);
         } else if head.stat.ephemeral_owner != 0 {
             self.containers_and_ttls.remove(path.as_bytes());

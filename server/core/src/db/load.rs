@@ -4,7 +4,6 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::{StatPersisted, Zxid};
 
 use super::acl::AclList;
-use super::node::Head;
 use super::tree::Planting;
 use super::{Database, parent_of};
 
@@ -50,7 +49,7 @@ impl Database {
                 }
                 loading.nodes += 1;
                 let data = data.as_deref();
-                let head = Head::new(&path, data, acl_id, stat);
+                let head = self.new_head(&path, data, acl_id, stat);
                 if path.ends_with('/') || !loading.tree.add(&path, &head, data) {
                     return Err(format!("{path:?} is not the path of a node"));
                 }

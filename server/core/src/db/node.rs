@@ -1,13 +1,13 @@
 //! One znode as it is kept in memory.
 //!
 //! ```text
-//! u32 digest, varint 2 * number of children + 1 if there is data
+//! u32 digest, varint 4 * number of children + 2 if ephemeral + 1 if there is data
 //! signed varints: ACL number, czxid, the other zxids and mtime as differences, versions, owner
 //! data, unless it is attached to the entry
 //! ```
 
 use bytes::Bytes;
-use zk_wire::{Stat, StatPersisted};
+use zk_wire::{SessionId, Stat, StatPersisted};
 
 use super::node_digest;
 use super::paged::Entry;
@@ -30,6 +30,8 @@ pub(crate) struct Head {
     /// CRC of path, data and stat; 0 for nodes that the tree digest leaves out.
     pub(crate) digest: u32,
     pub(crate) children: u32,
+    /// Whether `stat.ephemeral_owner` is a session. The number alone does not always tell: see [`is_session_id`].
+    pub(crate) is_ephemeral: bool,
 }
 
 /// A znode.
@@ -69,7 +71,14 @@ impl Head {
             acl_id,
             digest: node_digest(path, data, &stat),
             children: 0,
+            is_ephemeral: is_session_id(stat.ephemeral_owner),
         }
+    }
+
+    /// The session that owns the node.
+    pub(crate) fn owner(&self) -> Option<SessionId> {
+        self.is_ephemeral
+            .then_some(SessionId(self.stat.ephemeral_owner))
     }
 
     /// Number of children as a Stat shows it.
@@ -88,7 +97,10 @@ impl Head {
     fn encode_into(&self, has_data: bool, to: &mut Vec<u8>) {
         let stat = &self.stat;
         to.extend_from_slice(&self.digest.to_le_bytes());
-        put(to, u64::from(self.children) << 1 | u64::from(has_data));
+        put(
+            to,
+            u64::from(self.children) << 2 | u64::from(self.is_ephemeral) << 1 | u64::from(has_data),
+        );
         for number in [
             self.acl_id,
             stat.czxid,
@@ -132,7 +144,8 @@ impl Head {
             },
             acl_id,
             digest: u32::from_le_bytes(*digest),
-            children: u32::try_from(children >> 1).unwrap_or(u32::MAX),
+            children: u32::try_from(children >> 2).unwrap_or(u32::MAX),
+            is_ephemeral: children & 2 != 0,
         };
         (head, children & 1 == 1)
     }
@@ -194,13 +207,10 @@ impl Encoded {
     }
 }
 
-/// The session that owns a node with this stored owner; `None` for persistent, container and TTL
-/// nodes. The marks are recognised whether or not TTL nodes are enabled, for Apache deletes such
-/// nodes as orphaned ephemerals when they are not.
-pub(crate) fn owner_session(stored: i64) -> Option<zk_wire::SessionId> {
-    let raw = stored.cast_unsigned();
-    let marked = raw == 0 || raw == OWNER_CONTAINER || raw >> 56 == OWNER_TTL_MARK;
-    (!marked).then_some(zk_wire::SessionId(stored))
+/// Whether a stored owner can only be a session. The id of a session of Apache's server 255 looks like a time to live if
+/// that machine has run for less than five hours; then only the session table tells.
+fn is_session_id(stored: i64) -> bool {
+    stored != 0 && stored != container_owner() && ttl_of(stored).is_none()
 }
 
 /// Stored owner of a container node.
@@ -231,7 +241,7 @@ pub(super) fn client_stat(head: &Head, data_len: u64) -> Stat {
         version: stat.version,
         cversion: stat.cversion.wrapping_mul(2).wrapping_sub(children),
         aversion: stat.aversion,
-        ephemeral_owner: owner_session(stat.ephemeral_owner).map_or(0, |s| s.0),
+        ephemeral_owner: head.owner().map_or(0, |s| s.0),
         data_length: i32::try_from(data_len).unwrap_or(i32::MAX),
         num_children: children,
         pzxid: stat.pzxid,
@@ -244,14 +254,14 @@ mod tests {
 
     #[test]
     fn marks_are_no_sessions() {
-        assert_eq!(owner_session(0), None);
-        assert_eq!(owner_session(container_owner()), None);
-        assert_eq!(owner_session(ttl_owner(36_000_000)), None);
+        assert!(!is_session_id(0));
+        assert!(!is_session_id(container_owner()));
+        assert!(!is_session_id(ttl_owner(36_000_000)));
         assert_eq!(ttl_owner(1).cast_unsigned(), 0xff00_0000_0000_0001);
         assert_eq!(ttl_of(ttl_owner(0xff_ffff_ffff)), Some(0xff_ffff_ffff));
         assert_eq!(ttl_of(container_owner()), None);
         assert_eq!(ttl_of(0xff00_0100_0000_0001_u64.cast_signed()), None);
-        assert!(owner_session(0x0100_0000_0000_0000).is_some());
-        assert!(owner_session(0xfe00_0000_0000_0000_u64.cast_signed()).is_some());
+        assert!(is_session_id(0x0100_0000_0000_0000));
+        assert!(is_session_id(0xfe00_0000_0000_0000_u64.cast_signed()));
     }
 }

@@ -10,9 +10,7 @@ use zk_wire::Acl;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::node::Node;
-use super::{
-    BUILT_IN, Database, container_owner, is_valid, owner_session, parent_of, quota, ttl_of,
-};
+use super::{BUILT_IN, Database, container_owner, is_valid, parent_of, quota, ttl_of};
 
 /// Only the creation of a child raises a sequence counter. This child is deleted in the same transaction.
 const TEMPORARY_CHILD: &str = "quorate-restore-counter";
@@ -249,7 +247,7 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_ephemeral(node: &Node<'_>) -> bool {
-    owner_session(node.head.stat.ephemeral_owner).is_some()
+    node.head.is_ephemeral
 }
 
 /// Whether the servers say what is in this node.

@@ -31,6 +31,12 @@ impl Peer {
         let read_only = local.clients.is_read_only();
         let refused = if !local.serving && !read_only {
             Some("this server has no leader")
+        } else if self
+            .role
+            .leading()
+            .is_some_and(|leading| !leading.is_quorum_connected(local))
+        {
+            Some("this leader has lost its quorum")
         } else if read_only && request.read_only != Some(true) {
             Some("this server is in read-only mode, which the client does not accept")
         } else if request.last_zxid_seen > local.db.last_applied() {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_wire::{SessionId, StatPersisted, Zxid};
 
-use crate::db::{AclList, Database, node_digest, owner_session, restated_digest};
+use crate::db::{AclList, Database, node_digest, restated_digest};
 use crate::namespaces::first_part;
 use crate::status::PeerEvent;
 
@@ -22,6 +22,7 @@ pub(crate) struct FutureNode {
     pub(crate) acl: AclList,
     pub(crate) stat: StatPersisted,
     pub(crate) children: i32,
+    pub(crate) is_ephemeral: bool,
     /// What the next name takes: the `cversion`, but it goes on where that stands still.
     pub(crate) counter: i32,
     digest: u32,
@@ -36,6 +37,7 @@ impl FutureNode {
             counter: stat.cversion,
             stat,
             children: 0,
+            is_ephemeral: false,
             digest: 0,
         }
     }
@@ -52,7 +54,8 @@ struct Change {
 impl Change {
     /// The session that will own the node.
     fn owner(&self) -> Option<SessionId> {
-        owner_session(self.node.as_ref()?.stat.ephemeral_owner)
+        let node = self.node.as_ref().filter(|node| node.is_ephemeral)?;
+        Some(SessionId(node.stat.ephemeral_owner))
     }
 }
 
@@ -134,6 +137,7 @@ impl Outstanding {
             acl: db.acl_of(&node),
             stat: node.head.stat,
             children: node.head.child_count(),
+            is_ephemeral: node.head.is_ephemeral,
             counter: node.head.stat.cversion,
             digest: node.head.digest,
         })

@@ -296,7 +296,7 @@ impl Prep<'_> {
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        if is_ephemeral(&node) {
+        if node.is_ephemeral {
             return Err(ErrorCode::BadVersion);
         }
         self.node(parent_path)?;
@@ -390,10 +390,6 @@ fn split(path: &str) -> Result<(&str, &str), ErrorCode> {
         return Err(ErrorCode::BadArguments);
     }
     parent_of(path).ok_or(ErrorCode::BadArguments)
-}
-
-fn is_ephemeral(node: &FutureNode) -> bool {
-    crate::db::owner_session(node.stat.ephemeral_owner).is_some()
 }
 
 fn check_version(wanted: i32, current: i32) -> Result<(), ErrorCode> {

@@ -5,7 +5,7 @@ use zk_wire::data::perms;
 use zk_wire::{Id, SessionId, Stat};
 
 use super::{acl, auth, cost};
-use crate::config::AuthSettings;
+use crate::config::{AuthSettings, MultiReadLimits};
 use crate::db::{Database, Node};
 use crate::watch::Registry;
 
@@ -26,6 +26,7 @@ pub(crate) struct Asker<'a> {
     /// As they were when the request came.
     pub(crate) identities: &'a [Id],
     pub(crate) settings: &'a AuthSettings,
+    pub(crate) multi_read: MultiReadLimits,
 }
 
 impl Asker<'_> {
@@ -66,7 +67,7 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
             watched(reply, path, *watch, Registry::Child)
         }
         Request::GetAcl { path } => plain(get_acl(db, asker, path)),
-        Request::MultiRead(ops) => plain(Ok(multi_read(db, asker, ops))),
+        Request::MultiRead(ops) => plain(multi_read(db, asker, ops)),
         Request::GetEphemerals { prefix } => {
             let paths = ephemerals(db, asker.session, prefix.as_deref());
             plain(Ok(Response::Children(paths.collect())))
@@ -152,10 +153,18 @@ fn get_acl(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, Erro
 }
 
 /// The operations fail each on its own; those that the answer has no room for, too.
-fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Response {
+fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Result<Response, ErrorCode> {
+    let limits = asker.multi_read;
+    if limits.ops.is_some_and(|max| ops.len() as u64 > max) {
+        return Err(ErrorCode::BadArguments);
+    }
+    // An explicit limit replaces the built-in one.
+    let (bytes_max, name_bytes) = limits
+        .bytes
+        .map_or((MULTI_READ_BYTES_MAX, NAME_BYTES), |max| (max, 4));
     let (mut bytes, mut work) = (0, 0);
     let mut one = |op: &ReadOp| {
-        if bytes > MULTI_READ_BYTES_MAX || work > MULTI_READ_WORK_MAX {
+        if bytes > bytes_max || work > MULTI_READ_WORK_MAX {
             return Err(ErrorCode::MarshallingError);
         }
         let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
@@ -168,14 +177,14 @@ fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Response {
         let (len, first_max) = match op {
             ReadOp::GetData { .. } => (node.data_len(), u64::MAX),
             ReadOp::GetChildren { .. } => {
-                let lens = db.child_name_lens(path).map(|len| NAME_BYTES + len as u64);
+                let lens = db.child_name_lens(path).map(|len| name_bytes + len as u64);
                 (lens.sum(), 4 * MULTI_READ_BYTES_MAX)
             }
         };
-        let max = if bytes == 0 {
+        let max = if bytes == 0 && limits.bytes.is_none() {
             first_max
         } else {
-            MULTI_READ_BYTES_MAX
+            bytes_max
         };
         bytes += len;
         match op {
@@ -187,7 +196,11 @@ fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Response {
     let results = ops
         .iter()
         .map(|op| one(op).unwrap_or_else(|code| ReadResult::Error(code.to_wire())));
-    Response::MultiRead(results.collect())
+    let results = results.collect();
+    if limits.bytes.is_some_and(|max| bytes > max) {
+        return Err(ErrorCode::BadArguments);
+    }
+    Ok(Response::MultiRead(results))
 }
 
 /// Those of the caller's session, by a prefix of the text and not of the way in the tree.

@@ -429,10 +429,11 @@ mod tests {
             ("qop", "auth".to_owned()),
             ("charset", "utf-8".to_owned()),
         ]);
+        let wanted = changed.iter().find(|(name, _)| *name == "authzid");
         let claim = Claim {
             nonce: &nonce,
             cnonce: b"abc",
-            authzid: None,
+            authzid: wanted.map(|(_, value)| value.as_bytes()),
             digest_uri: DIGEST_URI,
         };
         let secret = user_secret("bob", REALM, password);
@@ -452,6 +453,14 @@ mod tests {
             panic!("no challenge");
         };
         (exchange, challenge)
+    }
+
+    #[test]
+    fn a_client_gets_its_own_name_whichever_it_asks_for() {
+        let (mut exchange, challenge) = challenged();
+        let token = answer(&challenge, "bobsecret", &[("authzid", "super")]);
+        let step = exchange.step(&token, &users());
+        assert!(matches!(step, Ok(Step::Proven { user, .. }) if user == "bob"));
     }
 
     #[test]

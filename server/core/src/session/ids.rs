@@ -3,7 +3,7 @@
 
 use zk_wire::{SessionId, Sid};
 
-use crate::db::container_owner;
+use crate::db::{container_owner, ttl_of};
 
 /// Gives out ids; no two of an ensemble are equal as long as a server makes fewer than 65,536
 /// sessions per millisecond of its life.
@@ -15,8 +15,7 @@ pub(crate) struct SessionIds {
 impl SessionIds {
     /// Starts from the wall clock: unlike Apache's clock since boot, it does not repeat.
     ///
-    /// Of the server id only the low byte counts. The shell refuses one of 255 and above where nodes
-    /// may have a time to live: those are marked by a high byte of 0xff in the place of the owner.
+    /// Only the low byte of the server id counts.
     pub(crate) fn new(sid: Sid, wall_ms: i64) -> Self {
         let clock = (wall_ms & 0xff_ffff_ffff) << 16;
         Self {
@@ -24,10 +23,14 @@ impl SessionIds {
         }
     }
 
-    /// The next id: never 0, which asks for a new session, and never the mark of a container.
+    /// The next id: never 0, which asks for a new session, and never the mark of a container or TTL node.
     pub(crate) fn next(&mut self) -> SessionId {
         if self.next == 0 || self.next == container_owner() {
             self.next += 1;
+        }
+        // Server 255 gets here for some hours in 35 years, when the high bytes of the clock are 0.
+        if ttl_of(self.next).is_some() {
+            self.next += 1 << 40;
         }
         let id = SessionId(self.next);
         self.next = self.next.wrapping_add(1);

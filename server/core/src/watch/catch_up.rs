@@ -5,44 +5,47 @@ use zk_wire::client::{CarriedWatches, EventKind, WatcherEvent};
 
 use super::modes::{Mode, Registry};
 use super::table::WatchTable;
-use crate::db::Database;
+use crate::db::{Database, Node};
 use crate::io::ConnId;
 
-/// Registers carried watches; what they have missed comes back as events, list by list. Nobody asks
-/// here who may read what.
+/// Registers carried watches; what they have missed comes back as events, list by list. As with any watch, a
+/// change of a node that the client may not read uses the watch up without an event.
 pub(crate) fn catch_up(
     table: &mut WatchTable,
     db: &Database,
     conn: ConnId,
     carried: &CarriedWatches,
+    mut may_read: impl FnMut(&Node<'_>) -> bool,
 ) -> Vec<WatcherEvent> {
     let since = carried.relative_zxid.to_wire();
     let mut events = Vec::new();
-    let mut tell = |kind, path: &str| {
-        events.push(WatcherEvent {
-            kind,
-            path: path.to_owned(),
-        })
+    let mut tell = |kind, path: &str, node: Option<Node<'_>>| {
+        if node.is_none_or(|node| may_read(&node)) {
+            let path = path.to_owned();
+            events.push(WatcherEvent { kind, path });
+        }
     };
     let mut watch = |registry, path: &str| table.add(conn, registry, Mode::Standard, path);
     for path in &carried.data {
         match db.node(path) {
-            None => tell(EventKind::NodeDeleted, path),
-            Some(node) if node.head.stat.mzxid > since => tell(EventKind::NodeDataChanged, path),
+            None => tell(EventKind::NodeDeleted, path, None),
+            Some(node) if node.head.stat.mzxid > since => {
+                tell(EventKind::NodeDataChanged, path, Some(node))
+            }
             Some(_) => watch(Registry::Data, path),
         }
     }
     for path in &carried.exist {
         match db.node(path) {
-            Some(_) => tell(EventKind::NodeCreated, path),
+            Some(node) => tell(EventKind::NodeCreated, path, Some(node)),
             None => watch(Registry::Data, path),
         }
     }
     for path in &carried.child {
         match db.node(path) {
-            None => tell(EventKind::NodeDeleted, path),
+            None => tell(EventKind::NodeDeleted, path, None),
             Some(node) if node.head.stat.pzxid > since => {
-                tell(EventKind::NodeChildrenChanged, path)
+                tell(EventKind::NodeChildrenChanged, path, Some(node))
             }
             Some(_) => watch(Registry::Child, path),
         }
@@ -77,7 +80,7 @@ mod tests {
                 child: child.to_vec(),
                 ..CarriedWatches::default()
             };
-            let events = catch_up(&mut table, &db, ConnId(1), &carried);
+            let events = catch_up(&mut table, &db, ConnId(1), &carried, |_| true);
             events.into_iter().map(|e| e.kind).collect::<Vec<_>>()
         };
         assert_eq!(run(&here, &gone, &here), []);
@@ -103,7 +106,7 @@ mod tests {
             }),
             ..CarriedWatches::default()
         };
-        assert_eq!(catch_up(&mut table, &db, ConnId(1), &carried), []);
+        assert_eq!(catch_up(&mut table, &db, ConnId(1), &carried, |_| true), []);
         assert!(table.has(ConnId(1), WatcherType::Persistent, "/a"));
         assert!(table.has(ConnId(1), WatcherType::Recursive, "/b"));
         assert_eq!(table.len(), 3);

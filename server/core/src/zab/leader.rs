@@ -452,6 +452,11 @@ impl Leading {
             .chain([self.me])
     }
 
+    /// False as soon as too many followers have disconnected. They may come back before the next check ends the role.
+    pub(crate) fn is_quorum_connected(&self, local: &Local) -> bool {
+        self.standalone || local.ensemble.is_quorum(self.synced())
+    }
+
     fn check_quorum(&self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
         if self.stage.broadcast().is_none() || local.ensemble.is_quorum(self.synced()) {
             return Ok(());

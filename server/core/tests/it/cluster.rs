@@ -17,8 +17,7 @@ use zk_core::{
 use zk_wire::membership::{Membership, Role};
 use zk_wire::{Id, SessionId, Sid};
 
-pub(crate) use disk::Disk;
-use disk::{body_of, load};
+pub(crate) use disk::{Disk, body_of, load};
 
 /// More than any scenario takes: a livelock fails its test instead of hanging.
 const STEPS_MAX: usize = 200_000;

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use zk_core::sasl::{Client, Judged, Service};
 use zk_core::status::EnsembleName;
 use zk_core::{AuthSettings, ClientFrame, ConnId, Credentials, NONCE_LEN, PeerEvent, Secret};
-use zk_wire::client::{EventKind, OpCode, ReplyHeader, Request, Response, WatcherEvent};
+use zk_wire::client::{
+    CarriedWatches, EventKind, OpCode, ReplyHeader, Request, Response, WatcherEvent,
+};
 use zk_wire::jute::Reader;
 use zk_wire::{Acl, Id, Xid};
 
@@ -216,6 +218,37 @@ fn who_may_not_read_gets_no_event_and_has_used_up_the_watch() {
     assert_eq!(events(&mut c, watcher), []);
     let changed = (EventKind::NodeDataChanged, "/a".to_owned());
     assert_eq!(events(&mut c, other), [changed]);
+}
+
+#[test]
+fn carried_watches_report_nothing_about_nodes_that_the_client_may_not_read() {
+    let (mut c, follower) = three(AuthSettings::default());
+    let (owner, _) = c.connect(follower, None);
+    c.send(follower, owner, -4, auth("digest", "u:p"));
+    c.send(follower, owner, 1, create("/a", only_u()));
+    c.send(follower, owner, 2, create("/a/b", only_u()));
+    c.take(owner);
+    let (stranger, _) = c.connect(follower, None);
+    for persistent in [
+        None,
+        Some(zk_wire::client::request::PersistentWatches::default()),
+    ] {
+        let paths = vec!["/a".to_owned()];
+        let carried = CarriedWatches {
+            data: paths.clone(),
+            exist: paths.clone(),
+            child: paths,
+            persistent,
+            ..CarriedWatches::default()
+        };
+        for (conn, count) in [(stranger, 0), (owner, 3)] {
+            c.send(follower, conn, -8, Request::SetWatches(carried.clone()));
+            assert_eq!(
+                c.headers(conn),
+                [vec![(-1, 0); count], vec![(-8, 0)]].concat()
+            );
+        }
+    }
 }
 
 #[test]

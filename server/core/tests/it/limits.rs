@@ -1,6 +1,6 @@
 //! What clients may leave in the memory of a server, and what they get when it is too much.
 
-use zk_core::config::ClientLimits;
+use zk_core::config::{ClientLimits, MultiReadLimits};
 use zk_core::{ConnId, SessionKinds};
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{CarriedWatches, OpCode, ReadOp, ReadResult, ReplyHeader, Request, Response};
@@ -229,4 +229,31 @@ fn watches_that_had_room_have_room_again_when_their_client_brings_them_along() {
         c.stall(1);
     }
     assert!(0 < fitted && fitted < TWO_WATCHES - 250, "{fitted}");
+}
+
+#[test]
+fn a_multi_read_beyond_a_configured_limit_fails_as_a_whole() {
+    let multi_read = MultiReadLimits {
+        ops: Some(3),
+        bytes: Some(200),
+    };
+    let mut c = three(ClientLimits {
+        multi_read,
+        ..ClientLimits::default()
+    });
+    let (conn, _) = c.connect(1, None);
+    assert_eq!(ask(&mut c, conn, 1, large(100)), [(1, 0)]);
+    for (path, count, code) in [
+        ("/", 3, 0),
+        ("/", 4, -8),
+        ("/large", 2, 0),
+        ("/large", 3, -8),
+    ] {
+        let request = Request::MultiRead(vec![ReadOp::GetData { path: path.into() }; count]);
+        assert_eq!(
+            ask(&mut c, conn, 2, request),
+            [(2, code)],
+            "{count} times {path}"
+        );
+    }
 }

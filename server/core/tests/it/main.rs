@@ -6,6 +6,7 @@
 mod asks;
 mod cluster;
 mod containers;
+mod databases;
 mod deadlines;
 mod differing;
 mod elections;

@@ -107,3 +107,25 @@ fn a_new_session_reads_alone_where_sessions_are_not_local() {
     c.send(1, conn, 2, Request::CloseSession);
     assert_eq!(c.headers(conn), [(1, 0), (2, 0), (i32::MIN, 0)]);
 }
+
+#[test]
+fn a_leader_whose_followers_have_disconnected_hands_out_no_session() {
+    let mut c = Cluster::new(THREE);
+    c.sessions = SessionKinds {
+        read_only_mode: true,
+        local: true,
+        ..SessionKinds::default()
+    };
+    (1..=3).for_each(|sid| c.start(sid));
+    c.run(3000);
+    c.wants_read_only = true;
+    c.kill(1);
+    c.kill(2);
+    c.connect(3, None);
+    assert_eq!(
+        c.turned_away,
+        [Got::Closed("this leader has lost its quorum")]
+    );
+    c.run(4000);
+    assert_eq!(c.connect(3, None).1.read_only, Some(true));
+}

@@ -409,3 +409,19 @@ fn read_only_mode_turns_away_who_needs_the_others() {
         ]
     );
 }
+
+#[test]
+fn sessions_of_server_255_own_their_ephemerals() {
+    let mut c = Cluster::new("server.255=a:2888:3888\nserver.1001=b:2888:3888");
+    [255, 1001].into_iter().for_each(|sid| c.start(sid));
+    c.run(3000);
+    let (conn, _) = c.connect(255, None);
+    c.send(255, conn, 1, crate::asks::create("/a", 1));
+    assert_eq!(c.status(1001).ephemerals, 1);
+    c.send(255, conn, 2, Request::CloseSession);
+    c.run(100);
+    assert_eq!(
+        (c.status(255).ephemerals, c.status(1001).ephemerals),
+        (0, 0)
+    );
+}

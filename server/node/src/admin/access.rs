@@ -1,16 +1,16 @@
 //! Who may do what on the admin port: [`admit`] decides for every way in, by the list in `routes.rs`.
 //!
 //! Callers are nobody, who shows no login; somebody, whose login any client could make up; somebody whom the
-//! ACL of the root names for everything; and super. Whoever is on the same machine could read the data
-//! directory, and does without a login what the operator of the server does: that is so for a forwarded
-//! port of a pod, too, which ends in loopback there.
+//! ACL of the root names for everything; and super. A local caller could read the data directory, and
+//! needs no login to operate the server. A caller is local if it has the admin token, or connects from a trusted loopback.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use axum::http::{HeaderMap, StatusCode, header};
 use zk_wire::Id;
 
 use super::failure::Refusal;
+use super::token;
 use crate::config::PageLogin;
 use crate::context::ServerContext;
 
@@ -127,9 +127,15 @@ pub(super) async fn admit(
     const SUPER: &str = "Not authorized: log in as the superuser";
     const NAMED: &str = "Not authorized: log in as the superuser, or as a user whom the ACL of / grants all \
                          permissions";
-    let here = is_here(from, headers);
     let admin = context.settings.admin.as_ref();
-    let login = admin.map_or(PageLogin::Required, |admin| admin.page_login);
+    let trusts_loopback = admin.is_some_and(|admin| admin.trusts_loopback);
+    let here =
+        trusts_loopback && is_here(from, headers) || token::is_shown(headers, &context.admin_token);
+    // A server that expects proxies lets nobody change anything without a credential, not even statistics.
+    let is_open = trusts_loopback || who != Who::COUNTERS;
+    let login = admin
+        .filter(|_| is_open)
+        .map_or(PageLogin::Required, |admin| admin.page_login);
     if who.nobody.holds(here, login) {
         return Ok(Identities(Vec::new()));
     }
@@ -156,7 +162,12 @@ pub(super) async fn admit(
 /// Whether who asks is on this machine; a proxy here that says that it asks for others is not.
 fn is_here(from: SocketAddr, headers: &HeaderMap) -> bool {
     const OF_PROXIES: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
-    from.ip().to_canonical().is_loopback()
+    // Istio's sidecar connects from 127.0.0.6, without such a header.
+    const LOCAL: [IpAddr; 2] = [
+        IpAddr::V4(Ipv4Addr::LOCALHOST),
+        IpAddr::V6(Ipv6Addr::LOCALHOST),
+    ];
+    LOCAL.contains(&from.ip().to_canonical())
         && !OF_PROXIES.iter().any(|name| headers.contains_key(*name))
 }
 
@@ -195,6 +206,7 @@ mod tests {
             ("[::1]:1", true),
             ("[::ffff:127.0.0.1]:1", true),
             ("192.0.2.1:1", false),
+            ("127.0.0.6:1", false),
         ] {
             assert_eq!(is_here(from.parse().unwrap(), &headers), here, "{from}");
         }

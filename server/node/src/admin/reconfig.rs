@@ -223,7 +223,7 @@ mod tests {
             (r#"{"leaving": [1], "more": 1}"#, "more"),
             (r#"{"leaving": ["1"]}"#, "invalid type"),
             (r#"{"leaving": [-999]}"#, "-999"),
-            (r#"{"leaving": [255]}"#, "255"),
+            (r#"{"leaving": [-1]}"#, "-1"),
             (r#"{"joining": ["server.511=a:1:2;3"]}"#, "511"),
             (r#"{"leaving": [1], "fromVersion": "-1"}"#, "-1"),
             (r#"{"leaving": [1], "fromVersion": "x"}"#, "hexadecimal"),

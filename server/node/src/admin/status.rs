@@ -106,6 +106,7 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
             Vec::new()
         },
         election: s.election.as_ref().map(|e| election_page(e, now)),
+        peer_failures: context.peer_failures.lines(),
         uptime_ms: context.clock.elapsed_ms(),
     }
 }

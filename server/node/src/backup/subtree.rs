@@ -10,6 +10,7 @@ use zk_core::Database;
 
 use super::server::{self, AskError};
 use super::{Failure, print};
+use crate::admin::token;
 use crate::restore::Summary;
 use crate::restore::staged::{Staged, StagedRequest};
 use crate::status;
@@ -35,7 +36,13 @@ pub(super) async fn restore(
         .put(&state.only_subtree(path), &request)
         .map_err(failed)?;
     drop(state);
-    let asked = spawn_blocking(move || status::request(&address, "POST /v1/restore", ANSWER_MAX));
+    let token = match token::read(data_dir) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => None,
+        read => Some(read?),
+    };
+    let asked = spawn_blocking(move || {
+        status::request(&address, "POST /v1/restore", token.as_deref(), ANSWER_MAX)
+    });
     let answer = asked
         .await
         .map_err(AskError::from)?

@@ -3,13 +3,51 @@
 //! Source: `zkServer.sh` and `zkEnv.sh` of Apache ZooKeeper 3.9, which put `SERVER_JVMFLAGS` before
 //! `JVMFLAGS` on the command line of the Java server, where the last of two definitions wins.
 
+use std::path::Path;
+
+use super::env_file::{Shell, UNKNOWN};
+use super::error::ConfigError;
+use super::reader::{Reader, bare};
+use super::settings::read_text;
+
+/// The files beside `zoo.cfg` that Apache's scripts run, in their order.
+const FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
+
+/// Beginnings of the options that people rely on, and that only a Java machine obeys.
+const JAVA_ONLY: [&str; 11] = [
+    "-javaagent",
+    "-agentlib",
+    "-agentpath",
+    "-Dcom.sun.management.",
+    "-Dcom.sun.net.ssl.",
+    "-Dcom.sun.security.",
+    "-Djava.security.manager",
+    "-Djava.security.policy",
+    "-Djava.security.properties",
+    "-Djavax.net.ssl.",
+    "-Djdk.tls.",
+];
+
+/// Beginnings of the keys without which a server would run with less protection.
+const PROTECTIONS: [&str; 9] = [
+    "admin.",
+    "authProvider.",
+    "enforce.auth.",
+    "ensembleAuthName",
+    "java.security.auth.",
+    "quorum.auth.",
+    "secureClientPort",
+    "sessionRequireClientSASLAuth",
+    "ssl",
+];
+
 /// The variables, the one that wins last.
 const VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 
 /// One `-Dname=value`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Flag {
-    /// The variable that it stands in.
+    /// The variable or the file that it stands in.
     pub variable: &'static str,
     /// As written, with the prefix that it may have.
     pub name: String,
@@ -24,37 +62,142 @@ impl std::fmt::Debug for Flag {
     }
 }
 
-/// All of them, those that win later.
+/// The options for the Java machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Flags(pub Vec<Flag>);
+pub struct Flags {
+    /// Later ones win.
+    pub(super) definitions: Vec<Flag>,
+    /// The files and names of the definitions that only a shell could evaluate.
+    unevaluated: Vec<(&'static str, String)>,
+    warnings: Vec<String>,
+}
 
 impl Flags {
-    /// Those of this process's environment.
-    #[must_use]
-    pub fn from_environment() -> Self {
-        Self::collect(|name| std::env::var(name).ok())
+    /// Those of `zookeeper-env.sh` and `java.env` beside `config`, and those of the environment, which win.
+    ///
+    /// # Errors
+    /// One of the files exists and cannot be read.
+    pub fn beside(config: &Path) -> Result<Self, ConfigError> {
+        let directory = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
+        let directory = directory.parent().unwrap_or(config);
+        let mut files = Vec::new();
+        for name in FILES
+            .into_iter()
+            .filter(|name| directory.join(name).is_file())
+        {
+            files.push((name, read_text(&directory.join(name))?));
+        }
+        Ok(Self::with_files(&files, |name| match name {
+            "ZOOCFGDIR" => Some(directory.to_string_lossy().into_owned()),
+            _ => std::env::var(name).ok(),
+        }))
     }
 
     /// Those of the variables that `look_up` knows.
     #[must_use]
     pub fn collect(look_up: impl Fn(&str) -> Option<String>) -> Self {
-        let mut flags = Vec::new();
-        for variable in VARIABLES {
-            let text = look_up(variable).unwrap_or_default();
-            for word in words(&text) {
-                let Some(definition) = word.strip_prefix("-D") else {
-                    continue;
-                };
-                let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
-                flags.push(Flag {
-                    variable,
-                    name: name.to_owned(),
-                    value: unquoted(value).to_owned(),
-                });
+        Self::with_files(&[], look_up)
+    }
+
+    fn with_files(
+        files: &[(&'static str, String)],
+        look_up: impl Fn(&str) -> Option<String>,
+    ) -> Self {
+        let mut flags = Self::default();
+        let mut shell = Shell::new(&look_up);
+        for (file, text) in files {
+            let skipped = shell.run(file, text);
+            for (_, text) in &skipped {
+                let names = text
+                    .split("-D")
+                    .skip(1)
+                    .filter_map(|rest| rest.split(|c: char| !is_of_name(c)).next());
+                flags.unevaluated.extend(
+                    names
+                        .filter(|name| name.contains('.'))
+                        .map(|name| (*file, name.to_owned())),
+                );
+            }
+            if let Some((first, _)) = skipped.first() {
+                flags.warnings.push(format!(
+                    "{file}: {} statements need a shell and are ignored, the first in line {first}",
+                    skipped.len()
+                ));
             }
         }
-        Self(flags)
+        for (file, text) in VARIABLES.iter().filter_map(|name| shell.assigned(name)) {
+            flags.add(file, text);
+        }
+        for variable in VARIABLES {
+            flags.add(variable, &look_up(variable).unwrap_or_default());
+        }
+        if shell.assigned("JMXPORT").is_some() || look_up("JMXPORT").is_some() {
+            flags
+                .warnings
+                .push("JMXPORT: no effect without Java; use /metrics of the admin port".to_owned());
+        }
+        flags
     }
+
+    fn add(&mut self, variable: &'static str, text: &str) {
+        let mut java_only = Vec::new();
+        // An unknown part at the start of a word is usually the unset variable itself.
+        for word in words(text)
+            .into_iter()
+            .map(|word| word.trim_start_matches(UNKNOWN))
+        {
+            if JAVA_ONLY.iter().any(|start| word.starts_with(start)) {
+                // The rest may have a password.
+                java_only.extend(word.split(['=', ':']).next());
+            } else if let Some(definition) = word.strip_prefix("-D") {
+                let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
+                let (name, value) = (name.replace(UNKNOWN, ""), unquoted(value).to_owned());
+                match word.contains(UNKNOWN) {
+                    true => self.unevaluated.push((variable, name)),
+                    false => self.definitions.push(Flag {
+                        variable,
+                        name,
+                        value,
+                    }),
+                }
+            }
+        }
+        if !java_only.is_empty() {
+            let names = java_only.join(", ");
+            self.warnings.push(format!("{variable}: {names}: no effect without Java; metrics are at /metrics of the admin port"));
+        }
+    }
+
+    /// The warnings about options without effect.
+    ///
+    /// # Errors
+    /// A protection could not be evaluated, and `r` has no other value for it.
+    pub(super) fn judge(&self, r: &Reader) -> Result<Vec<String>, ConfigError> {
+        let mut warnings = self.warnings.clone();
+        for (file, name) in self
+            .unevaluated
+            .iter()
+            .filter(|(_, name)| r.raw(bare(name)).is_none())
+        {
+            let why = format!(
+                "-D{name} depends on a command, a condition or an unknown variable; set {} in zoo.cfg",
+                bare(name)
+            );
+            if PROTECTIONS
+                .iter()
+                .any(|start| bare(name).starts_with(start))
+            {
+                let path = r.path().with_file_name(file);
+                return Err(ConfigError::Contradiction { path, why });
+            }
+            warnings.push(format!("{file}: ignored: {why}"));
+        }
+        Ok(warnings)
+    }
+}
+
+fn is_of_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
 /// Splits at white space, except inside of quotes that begin a word or the value after `=`.
@@ -124,7 +267,7 @@ mod tests {
             _ => None,
         });
         let found: Vec<(&str, &str)> = flags
-            .0
+            .definitions
             .iter()
             .map(|f| (f.name.as_str(), f.value.as_str()))
             .collect();
@@ -149,5 +292,67 @@ mod tests {
         check("-Da='open -Db=2", "", &[("a", "'open"), ("b", "2")]);
         check("-Da=x\\ny -Db=c=d", "", &[("a", "x\\ny"), ("b", "c=d")]);
         check("-Da='' '", "", &[("a", "")]);
+    }
+
+    /// The definitions and warnings of a `java.env` beside this `zoo.cfg`, or the error.
+    fn of_file(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
+        let environment = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
+        let flags = Flags::with_files(&[("java.env", text.to_owned())], environment);
+        let warnings = flags.judge(&Reader::new(Path::new("zoo.cfg"), config, &flags));
+        let definitions = flags
+            .definitions
+            .iter()
+            .map(|f| format!("{}={}", f.name, f.value));
+        Ok((definitions.collect(), warnings.map_err(|e| e.to_string())?))
+    }
+
+    #[test]
+    fn assignments_of_a_file_are_applied() {
+        for text in [
+            "export SERVER_JVMFLAGS=\"-Xmx1g -Da.b=/conf/x -Dc.d=e\"",
+            "#!/bin/sh\n# -Dno.no=1\nJVMFLAGS='-Da.b=/conf/x \n -Dc.d=e' # why\nexport JVMFLAGS\n",
+            "X=$ZOOCFGDIR/x; JVMFLAGS=\"$JVMFLAGS -Da.b=${X}\"\nJVMFLAGS+=\" \\\n-Dc.d=${NONE:-e}\"",
+            "JVMFLAGS=-Dold.one=1\nexport A=1 JVMFLAGS=\"-Xmx$(size \"a b\")m -Da.b=/conf/x\"' -Dc.d=e'",
+        ] {
+            let expected = ["a.b=/conf/x", "c.d=e"].map(str::to_owned).to_vec();
+            assert_eq!(of_file(text, ""), Ok((expected, Vec::new())), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_protection_that_needs_a_shell_prevents_the_start_until_it_is_set_elsewhere() {
+        let flag = "-Dzookeeper.sessionRequireClientSASLAuth";
+        for text in [
+            format!("if [ -f x ]; then\n  JVMFLAGS=\"{flag}=true\"\nfi"),
+            format!("[ -f x ] && export JVMFLAGS=\"{flag}=true\""),
+            format!("test -f x &&\n  SASL={flag}=true\nJVMFLAGS=$SASL"),
+            format!("secure() {{\n JVMFLAGS={flag}=true\n}}"),
+            format!("JVMFLAGS=\"{flag}=$(cat x)\""),
+            format!("JVMFLAGS=\"{flag}=$SET_BY_ANOTHER_SCRIPT\""),
+        ] {
+            let error = of_file(&text, "").unwrap_err();
+            assert!(
+                error.starts_with(&format!("java.env: {flag} depends")),
+                "{text}: {error}"
+            );
+            let (definitions, _) = of_file(&text, "sessionRequireClientSASLAuth=true").unwrap();
+            assert!(definitions.is_empty(), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_has_no_effect_is_named() {
+        let text =
+            "JMXPORT=1\n. /etc/more\nJVMFLAGS=\"-javaagent:/a.jar=secret -Djute.maxbuffer=`size`\"";
+        let warnings = of_file(text, "").unwrap().1.join("\n");
+        for part in [
+            "JMXPORT",
+            "line 2",
+            "java.env: -javaagent: no effect",
+            "-Djute.maxbuffer depends",
+        ] {
+            assert!(warnings.contains(part), "{part}: {warnings}");
+        }
+        assert!(!warnings.contains("secret"));
     }
 }

@@ -38,11 +38,11 @@ impl PodIdentity {
         let ordinal = ordinal
             .ok_or_else(|| format!("the pod name {:?} does not end in -<ordinal>", self.name))?;
         let sid = Sid(self.id_base.saturating_add(ordinal));
-        if sid.0 > 0 && sid.is_usable() {
+        if sid.0 > 0 {
             return Ok(sid);
         }
         Err(format!(
-            "the server id {sid} is not between 1 and 254 (ordinal {ordinal} of pod {:?} + --id-base {}); \
+            "the server id {sid} is not positive (ordinal {ordinal} of pod {:?} + --id-base {}); \
              change --pod-name or --id-base",
             self.name, self.id_base
         ))
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(pod("zoo-0").sid(), Ok(Sid(1)));
         assert_eq!(pod("a-b-12").sid(), Ok(Sid(13)));
         assert!(pod("zoo").sid().is_err());
-        assert!(pod("zoo-254").sid().is_err());
+        assert_eq!(pod("zoo-254").sid(), Ok(Sid(255)));
         assert_eq!(pod("zoo-1000").sid(), Ok(Sid(1001)));
     }
 

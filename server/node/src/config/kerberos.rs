@@ -52,9 +52,16 @@ impl ServiceKerberos {
     /// There is none of this principal that is of use; why, and what helps.
     pub fn keys(&self) -> Result<Keytab, String> {
         let path = self.keytab.display();
-        let mut raw = Vec::new();
+        let mut raw = zeroize::Zeroizing::new(Vec::new());
+        let read = |file: std::fs::File| {
+            // A buffer that grows would leave copies of the keys behind.
+            raw.reserve(super::settings::to_usize(
+                file.metadata()?.len().min(KEYTAB_LEN_MAX),
+            ));
+            file.take(KEYTAB_LEN_MAX).read_to_end(&mut raw)
+        };
         std::fs::File::open(&self.keytab)
-            .and_then(|file| file.take(KEYTAB_LEN_MAX).read_to_end(&mut raw))
+            .and_then(read)
             .map_err(|e| format!("cannot read the keytab {path}: {e}"))?;
         let keytab = Keytab::read(&raw).and_then(|keytab| {
             keytab.check(&self.principal)?;

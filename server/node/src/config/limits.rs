@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use zk_core::config::MultiReadLimits;
+
 use super::error::ConfigError;
 use super::reader::{Instead, Reader};
 use super::settings::{Mode, ms, to_usize};
@@ -38,6 +40,8 @@ pub struct Limits {
     pub handshakes_max: Option<usize>,
     /// What clients may keep in memory.
     pub memory: MemoryLimits,
+    /// `multiRead.*`.
+    pub multi_read: MultiReadLimits,
 }
 
 /// What clients may keep in memory; `None`: as much as fits this machine.
@@ -122,6 +126,10 @@ impl Limits {
             jute_maxbuffer: to_usize(maxbuffer.unsigned_abs()),
             jute_extra: to_usize(extra.min(MAXBUFFER_MAX).unsigned_abs()),
             requests: requests(r)?,
+            multi_read: MultiReadLimits {
+                ops: r.count_or_off("multiRead.maxOps", 0, "1000")?,
+                bytes: r.count_or_off("multiRead.maxResponseBytes", 0, "67108864")?,
+            },
             large_requests: LargeRequests {
                 threshold: r.count_or_off("largeRequestThreshold", -1, "-1")?,
                 max_bytes: r.at_least("largeRequestMaxBytes", 100 << 20, 1, Instead::Default)?,

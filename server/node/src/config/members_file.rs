@@ -301,7 +301,7 @@ mod tests {
             "version=10\n",
             "server.1=a:1:2:observer\nversion=10\n",
             "server.1=a:1\nversion=10\n",
-            "server.255=a:1:2\nversion=10\n",
+            "server.-1=a:1:2\nversion=10\n",
             "server.1=a:1:2\nversion=-1\n",
             "server.1=\u{0}\nversion=1\n",
         ] {

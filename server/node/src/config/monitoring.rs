@@ -29,6 +29,8 @@ pub struct AdminSettings {
     pub restore_interval: Duration,
     /// `quorate.page.login`.
     pub page_login: PageLogin,
+    /// `quorate.admin.trustLoopback`: a connection from loopback counts as local. Otherwise only the token does.
+    pub trusts_loopback: bool,
     /// `quorate.admin.hosts`: names by which browsers may call, beside those that are known to mean this
     /// server.
     pub hosts: Vec<String>,
@@ -107,6 +109,11 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
         restore_enabled: r.flag("admin.restore.enabled", true)?,
         restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
+        // A sidecar in an operator's pod may connect from loopback on behalf of anybody.
+        trusts_loopback: r.flag(
+            "quorate.admin.trustLoopback",
+            r.plain("quorate.operatorDigest").is_none(),
+        )?,
         hosts: hosts(r),
         idle_timeout: ms(r.at_least("admin.idleTimeout", 30_000, 1, Instead::Default)?),
         https,

@@ -77,7 +77,7 @@ impl Reader {
             let (key, value) = (property.key, property.value);
             offer(&name, rank, Value { origin, key, value });
         }
-        for flag in &flags.0 {
+        for flag in &flags.definitions {
             let name = bare(&flag.name);
             let rank = match (scope(name), name != flag.name) {
                 (Scope::Prefixed | Scope::Both, true) | (Scope::Bare, false) => 3,
@@ -316,7 +316,7 @@ impl Reader {
 }
 
 /// Without the prefix that the manual shows.
-fn bare(key: &str) -> &str {
+pub(super) fn bare(key: &str) -> &str {
     key.strip_prefix("zookeeper.").unwrap_or(key)
 }
 

@@ -188,6 +188,8 @@ pub struct Settings {
     pub text: String,
     /// `quorate.ensembleId`.
     pub ensemble_id: Option<String>,
+    /// The definitions beside the file, as they were at the start.
+    pub flags: Flags,
     /// To be logged once.
     pub warnings: Vec<String>,
 }
@@ -228,7 +230,8 @@ impl Settings {
         let built = Self::build(&reader, dynamic.as_ref(), pod);
         let mut settings = built.map_err(|e| paths::explained(&reader, e))?;
         settings.warnings.extend(reader.judge_rest()?);
-        settings.text = text;
+        settings.warnings.extend(flags.judge(&reader)?);
+        (settings.text, settings.flags) = (text, flags.clone());
         let version = match &settings.mode {
             Mode::Standalone => i64::MAX,
             Mode::Ensemble { membership, .. } => membership.version,
@@ -290,7 +293,7 @@ impl Settings {
             tls,
             peer_tls: tls::read_peers(r)?,
             sessions,
-            kinds: sessions::node_kinds(r)?,
+            kinds: node_kinds(r, &mode)?,
             hold: sessions::hold(r)?,
             auth,
             transfer: r.flag("quorate.handOver", true)?,
@@ -322,6 +325,7 @@ impl Settings {
             properties: r.properties(),
             text: String::new(),
             ensemble_id: r.text("quorate.ensembleId").map(str::to_owned),
+            flags: Flags::default(),
             mode,
             warnings,
         })
@@ -350,6 +354,17 @@ pub(super) fn ms(n: u64) -> Duration {
 
 pub(super) fn to_usize(n: u64) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
+}
+
+fn node_kinds(r: &Reader, mode: &Mode) -> Result<NodeKinds, ConfigError> {
+    let kinds = sessions::node_kinds(r)?;
+    if kinds.extended_types
+        && matches!(mode, Mode::Ensemble { sid, .. } if sid.in_sessions() == 0xff)
+    {
+        let why = "Apache's servers would mistake the ephemeral nodes of this server id for TTL nodes; use an id from 1 to 254";
+        return Err(r.bad("extendedTypesEnabled", why));
+    }
+    Ok(kinds)
 }
 
 fn reconfig(

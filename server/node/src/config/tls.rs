@@ -6,6 +6,7 @@
 mod offered;
 mod store;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::error::ConfigError;
@@ -36,6 +37,8 @@ pub enum ClientAuth {
 pub enum ServerNames {
     /// It must.
     Checked,
+    /// It must, and no setting says so: see `net/tls/peers.rs` for the exception.
+    CheckedByDefault,
     /// An authority's signature is enough.
     Unchecked,
 }
@@ -72,6 +75,8 @@ pub struct PeerTlsSettings {
     pub dials: bool,
     /// `portUnification`, or no `sslQuorum`: plain connections are taken too.
     pub takes_plain: bool,
+    /// `ssl.quorum.hostnameVerification`.
+    pub server_names: ServerNames,
     /// `ssl.quorum.*`.
     pub keys: TlsSettings,
 }
@@ -99,8 +104,10 @@ pub struct TlsSettings {
     pub reload: bool,
     /// `ssl.handshakeDetectionTimeoutMillis`.
     pub detection_timeout: Duration,
-    /// Whether this server dials with these keys, too, and then whether it checks names.
-    pub dials: Option<ServerNames>,
+    /// Whether this server also dials with these keys.
+    pub dials: bool,
+    /// The file with the revocation lists; `None` without `ssl.crl`.
+    pub revocations: Option<PathBuf>,
 }
 
 /// Reads all of it; `None` when no port speaks TLS.
@@ -139,6 +146,7 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
         secure_client,
         port_unification,
         key_store,
+        revocations: revocations(r, "ssl", trust_store.as_ref())?,
         trust_store,
         client_auth,
         client_hosts: ClientHosts::read(r, "ssl", false)?,
@@ -146,7 +154,7 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
         offered: Offered::read(r, "ssl")?,
         reload: r.flag("client.certReload", true)?,
         detection_timeout: detection_timeout(r, "ssl")?,
-        dials: None,
+        dials: false,
     }))
 }
 
@@ -177,31 +185,29 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
             "no CA is trusted for the other servers; add ssl.quorum.trustStore.location=<file.pem>";
         return Err(r.bad(cause, why));
     };
-    // With fips-mode, which is its default, Apache does not look at names between servers.
-    let fips = r.flag("fips-mode", true)?;
-    let names = r.flag("ssl.quorum.hostnameVerification", true)?;
-    let client_hosts = ClientHosts::read(r, "ssl.quorum", true)?;
+    let key = "ssl.quorum.hostnameVerification";
+    let server_names = match (r.flag(key, true)?, r.flag("fips-mode", true)?) {
+        (false, _) => ServerNames::Unchecked,
+        (true, true) if r.text(key).is_none() => ServerNames::CheckedByDefault,
+        (true, _) => ServerNames::Checked,
+    };
     Ok(Some(PeerTlsSettings {
         dials,
         takes_plain: unification || !dials,
+        server_names,
         keys: TlsSettings {
             secure_client: None,
             port_unification: unification,
             key_store,
+            revocations: revocations(r, "ssl.quorum", Some(&trust_store))?,
             trust_store: Some(trust_store),
             client_auth: client_auth(r, "ssl.quorum.clientAuth")?,
-            client_hosts: match fips {
-                true => ClientHosts::Unchecked,
-                false => client_hosts,
-            },
+            client_hosts: ClientHosts::read(r, "ssl.quorum", true)?,
             asked_by: "ssl.quorum.clientAuth=need",
             offered: Offered::read(r, "ssl.quorum")?,
             reload: r.flag("sslQuorumReloadCertFiles", true)?,
             detection_timeout: detection_timeout(r, "ssl.quorum")?,
-            dials: Some(match names && !fips {
-                true => ServerNames::Checked,
-                false => ServerNames::Unchecked,
-            }),
+            dials: true,
         },
     }))
 }
@@ -248,6 +254,7 @@ pub(super) fn read_admin(
         secure_client: None,
         port_unification: !https.forced,
         key_store,
+        revocations: revocations(r, "ssl.quorum", trust_store.as_ref())?,
         trust_store: trust_store.filter(|_| https.client_certificate),
         client_auth: match https.client_certificate {
             true => ClientAuth::Need,
@@ -258,8 +265,34 @@ pub(super) fn read_admin(
         offered: Offered::read(r, "ssl.quorum")?,
         reload: r.flag("sslQuorumReloadCertFiles", true)?,
         detection_timeout: detection_timeout(r, "ssl.quorum")?,
-        dials: None,
+        dials: false,
     }))
+}
+
+/// The file with the revocation lists: `crl.location`, or else a trust store in PEM.
+fn revocations(
+    r: &Reader,
+    family: &str,
+    trust_store: Option<&StoreFile>,
+) -> Result<Option<PathBuf>, ConfigError> {
+    let (switch, key) = (format!("{family}.crl"), format!("{family}.crl.location"));
+    let location = r.text(&key).map(PathBuf::from);
+    let pem =
+        trust_store.filter(|store| store.kind != Some(StoreKind::Java) && !store.path.is_dir());
+    match (r.flag(&switch, location.is_some())?, location) {
+        (false, None) => Ok(None),
+        (false, Some(_)) => Err(r.bad(
+            &key,
+            format!("{switch}=false turns the lists off; remove one of the two lines"),
+        )),
+        (true, location) => {
+            let why = format!(
+                "lists are not downloaded from distribution points; add {key}=<file with the lists>"
+            );
+            let path = location.or_else(|| pem.map(|store| store.path.clone()));
+            path.map(Some).ok_or_else(|| r.bad(&switch, why))
+        }
+    }
 }
 
 fn client_auth(r: &Reader, key: &str) -> Result<ClientAuth, ConfigError> {

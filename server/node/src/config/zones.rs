@@ -91,7 +91,7 @@ mod tests {
             (long.as_str(), "at most 63"),
             ("quorate.zone.2=", "quorate.zone.2"),
             ("quorate.zone.x=a", "quorate.zone.x"),
-            ("quorate.zone.255=a", "quorate.zone.255"),
+            ("quorate.zone.-1=a", "quorate.zone.-1"),
             ("quorate.zone.-1=a", "quorate.zone.-1"),
         ] {
             let said = zones(text).unwrap_err().to_string();

@@ -66,6 +66,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
             txn_bytes: txn_bytes(&s.limits),
             identities_bytes: s.limits.jute_maxbuffer as u64,
             disk_backlog_bytes: shares.disk_backlog_bytes,
+            multi_read: s.limits.multi_read,
         },
         reconfig: s.reconfig,
         audit: s.audit.is_some(),

@@ -14,8 +14,8 @@ use tracing::{info, warn};
 use zk_core::{Credentials, Input, Secret};
 
 use crate::config::{
-    ConfigError, Flags, JAAS_KEY, PodIdentity, RuntimeSettings, Settings, changed_keys,
-    is_about_users, is_runtime, read_text, revision_of, users_text,
+    ConfigError, JAAS_KEY, PodIdentity, RuntimeSettings, Settings, changed_keys, is_about_users,
+    is_runtime, read_text, revision_of, users_text,
 };
 use crate::context::ServerContext;
 
@@ -72,13 +72,13 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
     loop {
         tokio::time::sleep(PERIOD).await;
         let was_refused = context.in_force().refused.is_some();
-        let (path, pod, known) = (
-            context.settings.path.clone(),
+        let (shared, pod, known) = (
+            context.clone(),
             pod.clone(),
             (!was_refused).then(|| last.clone()),
         );
         // The file may sit on a slow disk; a socket's thread must not wait for it.
-        let look = spawn_blocking(move || look(&path, pod.as_ref(), known.as_ref()));
+        let look = spawn_blocking(move || look(&shared.settings, pod.as_ref(), known.as_ref()));
         let Ok(look) = look.await else {
             continue;
         };
@@ -95,34 +95,33 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
 
 /// Reads and judges the files, if they are not as they are known.
 fn look(
-    path: &Path,
+    Settings { path, flags, .. }: &Settings,
     pod: Option<&PodIdentity>,
     known: Option<&Seen>,
 ) -> Result<Option<(Seen, Settings)>, Refusal> {
-    let flags = Flags::from_environment();
     let text = read_text(path).map_err(|e| Refusal {
         revision: None,
         error: e.to_string(),
     })?;
     let refusal = |e: ConfigError| Refusal {
-        revision: revision_of(path, &flags, &text),
+        revision: revision_of(path, flags, &text),
         error: e.to_string(),
     };
-    let users = users_text(path, &flags, &text).map_err(refusal)?;
+    let users = users_text(path, flags, &text).map_err(refusal)?;
     if known.is_some_and(|known| known.text == text && known.users == users) {
         return Ok(None);
     }
-    let settings = Settings::load(path, pod, &flags).map_err(refusal)?;
+    let settings = Settings::load(path, pod, flags).map_err(refusal)?;
     let text = settings.text.clone();
     Ok(Some((Seen { text, users }, settings)))
 }
 
 /// Takes what may be taken, and tells what has to wait.
 async fn take(context: &ServerContext, last: &str, new: &Settings) {
-    let (path, flags) = (context.settings.path.as_path(), Flags::from_environment());
+    let (path, flags) = (context.settings.path.as_path(), &context.settings.flags);
     let may_change = |key: &String| is_runtime(key);
-    let since_last = changed_keys(path, &flags, last, &new.text);
-    let since_start = changed_keys(path, &flags, &context.settings.text, &new.text);
+    let since_last = changed_keys(path, flags, last, &new.text);
+    let since_start = changed_keys(path, flags, &context.settings.text, &new.text);
     let pending: Vec<String> = since_start.into_iter().filter(|k| !may_change(k)).collect();
     let before = Arc::clone(&context.in_force());
     let settings = with_users(new, &before.settings, &pending);

@@ -68,7 +68,7 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
     let patience = pod.map_or(Duration::ZERO, |_| LOCK_PATIENCE);
     let mut reported = false;
     let outcome = loop {
-        let settings = Settings::load(config, pod, &Flags::from_environment())?;
+        let settings = Settings::load(config, pod, &Flags::beside(config)?)?;
         if !reported {
             for warning in &settings.warnings {
                 warn!("{}: {warning}", config.display());

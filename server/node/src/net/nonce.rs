@@ -15,3 +15,9 @@ pub fn fresh() -> [u8; NONCE_LEN] {
     assert_eq!(len, NONCE_LEN, "random bytes");
     bytes
 }
+
+/// The same in hexadecimal.
+#[must_use]
+pub fn text() -> String {
+    fresh().iter().map(|byte| format!("{byte:02x}")).collect()
+}

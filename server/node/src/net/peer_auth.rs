@@ -28,6 +28,7 @@ use crate::config::{Accepting, Dialing, LearnerKerberos, PeerAuthSettings, Servi
 use crate::context::ServerContext;
 use crate::net::kerberos::{Exchange, Tickets, now, random};
 use crate::net::nonce;
+use crate::net::peer_failures::Direction;
 use crate::net::tls::PeerStream;
 use crate::observability::repeated::Repeated;
 
@@ -45,9 +46,6 @@ const DIALOGUE_MAX: Duration = Duration::from_secs(10);
 
 static UNPROVEN: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("connections accepted from servers without SASL"));
-
-static REFUSED: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("Kerberos logins between servers failed"));
 
 /// `status` of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,22 +93,37 @@ impl PeerAuth {
                 }
             }
         };
-        timeout(DIALOGUE_MAX, dialogue)
+        let outcome = timeout(DIALOGUE_MAX, dialogue)
             .await
-            .map_err(|_| "SASL: no answer in time".to_owned())?
+            .map_err(|_| "SASL: no answer in time")?;
+        outcome.inspect_err(|why| self.record(Direction::To(host), why))
     }
 
     /// The side that accepted it.
     ///
     /// # Errors
     /// The other side must prove who it is, and does not.
-    pub async fn accepted(&self, stream: PeerStream) -> Result<PeerStream, String> {
+    pub async fn accepted(&self, mut stream: PeerStream) -> Result<PeerStream, String> {
         let Some(settings) = self.in_force() else {
             return Ok(stream);
         };
-        timeout(DIALOGUE_MAX, verify(self, &settings, stream))
+        let dialogue = async {
+            let from = stream.remote_ip().ok_or("closed by the other side")?;
+            // A server with a smaller id that needs no login closes here.
+            let head = stream.read_u64().await.map_err(|e| e.to_string())?;
+            stream.put_back(&head.to_be_bytes());
+            let outcome = verify(self, &settings, head, stream).await;
+            outcome.inspect_err(|why| self.record(Direction::From(from), why))
+        };
+        timeout(DIALOGUE_MAX, dialogue)
             .await
-            .map_err(|_| "SASL: no answer in time".to_owned())?
+            .map_err(|_| "SASL: no answer in time")?
+    }
+
+    fn record(&self, direction: Direction<'_>, why: &str) {
+        if let Some(context) = &self.context {
+            context.peer_failures.record(direction, why);
+        }
     }
 
     fn is_member(&self, principal: &Principal) -> bool {
@@ -162,10 +175,9 @@ async fn show_ticket(
     host: &str,
     mut stream: PeerStream,
 ) -> Result<PeerStream, String> {
-    let ticket = tickets.get(kerberos, host).await.inspect_err(|why| {
-        let line = format!("cannot get a Kerberos ticket for the server on {host}: {why}");
-        REFUSED.warn(None, line);
-    })?;
+    let ticket = tickets.get(kerberos, host).await;
+    let ticket =
+        ticket.map_err(|why| format!("SASL: cannot get a Kerberos ticket for it: {why}"))?;
     let (mut login, mut token) = connect(&ticket, now(), random(), random());
     for _ in 0..TOKENS_MAX {
         send(&mut stream, Status::InProgress, &token).await?;
@@ -180,11 +192,9 @@ async fn show_ticket(
             (Status::Error, _) => {
                 tickets.doubt(kerberos, host);
                 let own = &kerberos.own.principal;
-                let line = format!(
-                    "the server on {host} refused the login of {own}; its log has the reason"
-                );
-                REFUSED.warn(None, &line);
-                return Err(format!("SASL: {line}"));
+                return Err(format!(
+                    "SASL: it refused the login of {own}; its log has the reason"
+                ));
             }
         }
     }
@@ -194,15 +204,10 @@ async fn show_ticket(
 async fn verify(
     auth: &PeerAuth,
     settings: &PeerAuthSettings,
+    head: u64,
     mut stream: PeerStream,
 ) -> Result<PeerStream, String> {
-    let mut head = [0; 8];
-    stream
-        .read_exact(&mut head)
-        .await
-        .map_err(|e| e.to_string())?;
-    stream.put_back(&head);
-    if u64::from_be_bytes(head) != MAGIC {
+    if head != MAGIC {
         if settings.required {
             return Err("SASL: the other server did not log in, which quorum.auth.serverRequireSasl requires".into());
         }
@@ -255,7 +260,6 @@ async fn take_ticket(
             }
             Err(why) => why,
         };
-        REFUSED.warn(None, format!("refused a connection from a server: {why}"));
         send(&mut stream, Status::Error, b"").await?;
         return Err(format!("SASL: {why}"));
     }
@@ -280,7 +284,11 @@ async fn send(stream: &mut PeerStream, status: Status, token: &[u8]) -> Result<(
 }
 
 async fn receive(stream: &mut PeerStream) -> Result<(Status, Bytes), String> {
-    let failed = |e: std::io::Error| format!("SASL: {e}");
+    let failed = |e: std::io::Error| {
+        format!(
+            "SASL: the connection ended during the login ({e}); check quorum.auth.* on both servers"
+        )
+    };
     let mut head = [0; 16];
     stream.read_exact(&mut head).await.map_err(failed)?;
     let mut head = head.as_slice();

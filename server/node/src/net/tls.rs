@@ -6,19 +6,21 @@
 //!                  +-- watch: looks again, replaces it when all is well      +--> accept, peers: handshakes
 //! ```
 //! Sources: `NettyServerCnxnFactory`, `X509Util`, `FileKeyStoreLoader` and `X509AuthenticationProvider` of
-//! Apache ZooKeeper 3.9. Left out: BCFKS stores, revocation, resumed sessions.
+//! Apache ZooKeeper 3.9. Left out: BCFKS stores, OCSP, resumed sessions.
 
 mod accept;
+mod algorithms;
 mod certificate;
-mod chain;
 mod context;
 mod der;
-mod elliptic;
 mod files;
 mod form;
 mod hosts;
 mod jks;
+mod leaf;
 mod name;
+mod pbes1;
+mod peer_stream;
 mod peers;
 mod pem;
 mod pkcs12;
@@ -26,11 +28,11 @@ mod refusal;
 mod stores;
 mod trusted;
 mod verifier;
-mod version_one;
 mod watch;
 
 pub use accept::{Accepted, Refusal, TlsAcceptor};
 pub use context::Contexts;
 pub use files::StoreError;
-pub use peers::{PeerReader, PeerSecurity, PeerStream, PeerWriter};
+pub use peer_stream::{PeerReader, PeerStream, PeerWriter};
+pub use peers::PeerSecurity;
 pub use watch::{Listener, watch};

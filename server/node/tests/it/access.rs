@@ -303,3 +303,41 @@ fn snapshots_that_nobody_reads_are_few_and_end() {
     reader.read_exact(&mut start).unwrap();
     assert_eq!(&start, b"ZKSN");
 }
+
+/// A proxy in the pod is a caller on loopback.
+#[test]
+fn a_server_of_the_operator_changes_nothing_for_loopback_without_its_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::alone(dir.path(), "quorate.operatorDigest=operator:AAAA\n");
+    let printed = crate::process::quorate()
+        .arg("admin-token")
+        .arg(dir.path().join("data"))
+        .output()
+        .unwrap();
+    let token = format!(
+        "Authorization: Bearer {}",
+        String::from_utf8(printed.stdout).unwrap().trim()
+    );
+    let is_refused = |way: &Way, header| {
+        crate::process::ask(&server.admin, way.method, &way.path(), header)
+            .starts_with("HTTP/1.1 401")
+    };
+    let changes = |way: &&Way| {
+        way.method != "GET" || way.path().contains("_reset") || way.path().contains("/set_")
+    };
+    let changing: Vec<&Way> = WAYS.iter().filter(changes).collect();
+    assert!(changing.len() >= 11);
+    for way in changing {
+        assert!(
+            is_refused(way, "Accept: */*") && is_refused(way, "Authorization: Bearer 00"),
+            "{}",
+            way.path()
+        );
+        assert_eq!(
+            is_refused(way, &token),
+            way.path() == "/commands/restore",
+            "{}",
+            way.path()
+        );
+    }
+}

@@ -133,3 +133,36 @@ fn a_file_that_cannot_be_opened_keeps_the_server_from_starting() {
         assert!(said.contains(expected), "{said}");
     }
 }
+
+#[test]
+fn a_login_forges_no_line_and_no_field_in_any_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("audit.log");
+    let lines = format!(
+        "audit.enable=true\nquorate.audit.file={}\nensembleAuthName=right\nquorate.log.level=debug\n\
+         authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\n",
+        file.display()
+    );
+    let server = Server::alone(dir.path(), &lines);
+    for scheme in ["digest", "ensemble", "\nforged\tforged"] {
+        let mut client = Client::connect(&server.client, None).unwrap();
+        let (scheme, auth) = (
+            Some(scheme.to_owned()),
+            Some("a\nforged\tforged=1:pw".into()),
+        );
+        let login = client.call(&zk_wire::client::Request::Auth { scheme, auth });
+        if login.is_ok_and(|reply| reply.error == 0) {
+            assert_eq!(client.create("/a", b"", 0).unwrap().error, 0);
+        }
+    }
+    let log = server.log_text();
+    assert!(server.terminate().success());
+    let audit = std::fs::read_to_string(&file).unwrap();
+    assert!(audit.contains("a\\nforged\\tforged"), "{audit}");
+    for text in [log, audit] {
+        assert!(
+            !text.contains("\nforged") && !text.contains("\tforged"),
+            "{text}"
+        );
+    }
+}

@@ -34,8 +34,7 @@ fn members(dir: &Path, elsewhere: usize, extra: &str) -> [PathBuf; 2] {
         let keys = dir.join(format!("{n}.pem"));
         authority.sign_for(host, "member", 2090).write(&keys);
         let lines = format!(
-            "{members}standaloneEnabled=false\nsslQuorum=true\nfips-mode=false\n\
-             quorate.log.level=info,quorate_server=debug\n\
+            "{members}standaloneEnabled=false\nsslQuorum=true\n\
              ssl.quorum.keyStore.location={}\nssl.quorum.trustStore.location={}\n{extra}",
             keys.display(),
             trusted.display()
@@ -58,9 +57,12 @@ fn servers_look_at_names_on_both_sides_of_a_connection() {
     for (elsewhere, why) in [
         (
             2,
-            "the client's certificate is not valid for its address 127.0.0.1",
+            "the other server's certificate is not valid for its address 127.0.0.1",
         ),
-        (1, "not valid for name"),
+        (
+            1,
+            "the other server's certificate is not valid for the host 127.0.0.1",
+        ),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let servers = members(dir.path(), elsewhere, "").map(|config| Server::start(&config));
@@ -69,12 +71,87 @@ fn servers_look_at_names_on_both_sides_of_a_connection() {
         let who = if elsewhere == 2 { first } else { second };
         wait_for("a refusal", || who.log_text().contains(why).then_some(()));
         assert_eq!(second.status().unwrap()["serving"], false);
+        let failures = who.status().unwrap()["peerFailures"].to_string();
+        assert!(failures.contains(why), "{failures}");
+        let own_log = || servers[elsewhere - 1].log_text();
+        wait_for("the warning at the start", || {
+            own_log()
+                .contains("set ssl.quorum.hostnameVerification=false")
+                .then_some(())
+        });
     }
+    for (elsewhere, key) in [
+        (2, "clientHostnameVerification"),
+        (1, "hostnameVerification"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let configs = members(dir.path(), elsewhere, &format!("ssl.quorum.{key}=false\n"));
+        for server in &mut configs.map(|config| Server::start(&config)) {
+            server.wait_serving();
+        }
+    }
+}
+
+#[test]
+fn certificates_of_version_one_are_exempt_only_among_themselves_and_by_default() {
+    let explicit = "ssl.quorum.hostnameVerification=true\n";
+    for (old, extra, joins) in [
+        (&[1, 2][..], "", true),
+        (&[1, 2], explicit, false),
+        (&[1], "", false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let configs = members(dir.path(), 0, extra);
+        let authority = Authority::new("authority");
+        std::fs::write(dir.path().join("ca.pem"), &authority.pem).unwrap();
+        for n in [1, 2] {
+            let own = if old.contains(&n) {
+                authority.sign_version_one("member", 2090)
+            } else {
+                authority.sign("member", 2090)
+            };
+            own.write(&dir.path().join(format!("{n}.pem")));
+        }
+        let [_first, mut second] = configs.map(|config| Server::start(&config));
+        let expected = if joins {
+            second.wait_serving();
+            "host names are not verified"
+        } else {
+            "the other server's certificate is not valid for the host"
+        };
+        wait_for(expected, || {
+            second.log_text().contains(expected).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_failed_login_between_servers_is_in_the_status_of_both() {
     let dir = tempfile::tempdir().unwrap();
-    let off = "ssl.quorum.clientHostnameVerification=false\n";
-    let mut servers = members(dir.path(), 2, off).map(|config| Server::start(&config));
-    for server in &mut servers {
-        server.wait_serving();
+    let jaas = dir.path().join("jaas.conf");
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let text = format!(
+        "QuorumServer {{ {module} user_a=\"right\"; }};\nQuorumLearner {{ {module} username=\"a\" password=\"wrong\"; }};\n"
+    );
+    std::fs::write(&jaas, text).unwrap();
+    let extra = format!(
+        "quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\njava.security.auth.login.config={}\n",
+        jaas.display()
+    );
+    for server in &members(dir.path(), 0, &extra).map(|config| Server::start(&config)) {
+        let is_reported = |status: serde_json::Value| {
+            status["peerFailures"]
+                .to_string()
+                .contains("refused the user name or password")
+        };
+        wait_for("the cause", || {
+            server.status().is_some_and(is_reported).then_some(())
+        });
+        assert!(
+            server
+                .log_text()
+                .contains("refused the user name or password")
+        );
     }
 }
 

@@ -16,6 +16,7 @@ mod differences;
 mod differing;
 mod docs;
 mod ensemble;
+mod env_files;
 mod hosts;
 mod https;
 mod inspect;

@@ -26,26 +26,13 @@ pub(crate) struct Signed {
 
 impl Authority {
     pub(crate) fn new(name: &str) -> Self {
-        Self::make(name, None)
-    }
-
-    /// Another authority, which this one signs.
-    pub(crate) fn authority(&self, name: &str) -> Self {
-        Self::make(name, Some(self))
-    }
-
-    fn make(name: &str, above: Option<&Self>) -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate().unwrap();
-        let signed = match above {
-            Some(above) => params.signed_by(&key, &above.issuer),
-            None => params.self_signed(&key),
-        };
-        let pem = signed.unwrap().pem();
+        let pem = params.self_signed(&key).unwrap().pem();
         let issuer = Issuer::new(params, key);
         Self { issuer, pem }
     }
@@ -167,7 +154,7 @@ pub(crate) fn client_config_of(
     roots
         .add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap())
         .unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(versions)
         .unwrap()

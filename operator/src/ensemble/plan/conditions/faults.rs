@@ -29,7 +29,8 @@ fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String
         return Some(format!("{pod} {}, and {what}", departure.words));
     }
     let trouble = server.and_then(|server| server.trouble.as_deref());
-    Some(match trouble {
+    let failure = server.and_then(|server| server.report.as_ref()?.peer_failure.as_deref());
+    Some(match trouble.or(failure) {
         Some(trouble) => format!("{pod} {what} ({trouble})"),
         None => format!("{pod} {what}"),
     })

@@ -117,3 +117,17 @@ fn the_memory_limit_of_the_server_is_not_blamed_for_another_container() {
         "{message}"
     );
 }
+
+#[test]
+fn a_failure_of_tls_between_servers_is_in_the_message() {
+    let why = "cannot connect to the server on a: TLS: the other server's certificate expired";
+    let plan = planned(|observed| {
+        let mut observed = observed.starting(3, 600);
+        let mut report = observed.voter_mut(2).report.clone().unwrap();
+        (report.server_id, report.serving, report.peer_failure) = (3, false, Some(why.to_owned()));
+        observed.voter_mut(3).report = Some(report);
+        observed
+    });
+    let message = &condition(&plan, DEGRADED).message;
+    assert!(message.contains(why), "{message}");
+}

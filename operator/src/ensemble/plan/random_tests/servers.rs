@@ -179,6 +179,7 @@ impl Servers {
         });
         Some(MemberReport {
             server_id: id,
+            peer_failure: None,
             instance_id: self
                 .processes
                 .get(&id)

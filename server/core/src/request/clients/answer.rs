@@ -278,6 +278,7 @@ impl Clients {
                 session,
                 identities,
                 settings: &self.settings,
+                multi_read: self.limits.multi_read,
             };
             let outcome = read(db, asker, request);
             if let Some(wanted) = outcome.watch {

@@ -55,6 +55,7 @@ impl LargeRead {
             session: self.session,
             identities: &self.identities,
             settings: &self.settings,
+            multi_read: self.limits.multi_read,
         }
     }
 
@@ -96,7 +97,7 @@ impl LargeRead {
     ) -> Result<(Bytes, u64), ErrorCode> {
         let (count, bytes) = lens.fold((0, 0), |(count, sum), len| (count + 1, sum + len));
         let len = REPLY_FRAME_BYTES + 4 * count + bytes;
-        if len as u64 > self.bytes_max || i32::try_from(len).is_err() {
+        if len as u64 > self.limits.replies_bytes || i32::try_from(len).is_err() {
             return Err(ErrorCode::MarshallingError);
         }
         let mut w = Writer::with_capacity(len);
@@ -131,7 +132,7 @@ impl Clients {
             identities: conn.identities.clone(),
             settings: self.settings.clone(),
             db: db.clone(),
-            bytes_max: self.limits.replies_bytes,
+            limits: self.limits,
         };
         if let Request::GetChildren { path, watch: true }
         | Request::GetChildren2 { path, watch: true } = &job.request

@@ -1,11 +1,15 @@
 //! How much clients may make this server hold. A watch too many is refused aloud, for whoever waits for an event
 //! that nobody will send waits for ever.
 
+use std::collections::BTreeMap;
+
 use zk_wire::client::Request;
+use zk_wire::data::perms;
 
 use super::{Clients, FrameKind};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
+use crate::request::acl;
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Mono;
 use crate::watch;
@@ -56,7 +60,22 @@ impl Clients {
         let Request::SetWatches(carried) = request else {
             return true;
         };
-        let missed = watch::catch_up(&mut self.watches, db, id, carried);
+        let Some(conn) = self.conns.get(&id) else {
+            return true;
+        };
+        // A request may name one node, with its long ACL, many thousand times.
+        let mut verdicts = BTreeMap::new();
+        let missed = watch::catch_up(&mut self.watches, db, id, carried, |node| {
+            let permits = || {
+                acl::permits(
+                    db.acl_in_place(node),
+                    perms::READ,
+                    &conn.identities,
+                    &self.settings,
+                )
+            };
+            *verdicts.entry(node.head.acl_id).or_insert_with(permits)
+        });
         if self.watches.bytes() > self.limits.watches_bytes {
             reached(ClientLimit::Watches, out);
             return false;

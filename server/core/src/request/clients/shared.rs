@@ -57,6 +57,7 @@ impl Clients {
             session: conn.session,
             identities: &conn.identities,
             settings: &self.settings,
+            multi_read: self.limits.multi_read,
         };
         let zxid = db.last_applied().to_wire();
         Some(match read(db, asker, request).reply {

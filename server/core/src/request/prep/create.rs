@@ -8,7 +8,7 @@ use zk_wire::client::{CreateOp, CreateRequest, ErrorCode};
 use zk_wire::data::perms;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
-use super::{Prep, is_ephemeral, split};
+use super::{Prep, split};
 use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
 use crate::request::outstanding::FutureNode;
 use crate::request::{acl, cost, quota};
@@ -85,7 +85,7 @@ impl Prep<'_> {
         if self.out.node(self.db, &path).is_some() {
             return Err(ErrorCode::NodeExists);
         }
-        if is_ephemeral(&parent) {
+        if parent.is_ephemeral {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         if kinds.enforce_quota {
@@ -125,7 +125,8 @@ impl Prep<'_> {
         }
         self.out.set_stat(parent_path, zxid, parent, &before);
         let acl = create.acl.as_deref().map(Arc::from);
-        let node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
+        let mut node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
+        node.is_ephemeral = create.kind == CreateKind::Ephemeral;
         self.out.set(&create.path, zxid, node);
         TxnBody::Create(create)
     }

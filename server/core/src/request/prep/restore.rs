@@ -6,7 +6,7 @@ use zk_wire::client::ErrorCode;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::create::TTL_MAX_MS;
-use super::{Prep, is_ephemeral, split};
+use super::{Prep, split};
 use crate::db::{CONFIG_PATH, is_valid};
 use crate::request::acl;
 use crate::request::cost::TXN_FRAME_BYTES;
@@ -80,7 +80,7 @@ impl Prep<'_> {
         if self.node(&create.path).is_ok() {
             return Err(ErrorCode::NodeExists);
         }
-        if is_ephemeral(&parent) {
+        if parent.is_ephemeral {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let next = parent.stat.cversion.saturating_add(1);
@@ -97,7 +97,7 @@ impl Prep<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let node = self.node(path)?;
-        if is_ephemeral(&node) {
+        if node.is_ephemeral {
             return Err(ErrorCode::BadVersion);
         }
         Ok(node)

@@ -102,11 +102,11 @@ impl Disk {
 }
 
 /// A snapshot of a state, as files and learners get it.
-pub(super) fn body_of(state: &Database) -> Bytes {
+pub(crate) fn body_of(state: &Database) -> Bytes {
     Bytes::from(state.snapshot().collect::<Vec<_>>().concat())
 }
 
-pub(super) fn load(builder: &mut RecoveryBuilder, zxid: Zxid, body: &Bytes) {
+pub(crate) fn load(builder: &mut RecoveryBuilder, zxid: Zxid, body: &Bytes) {
     use zk_wire::snapshot::{BodyParser, Progress};
     let mut buf = bytes::BytesMut::from(body.as_ref());
     let mut parser = BodyParser::new(body.len());

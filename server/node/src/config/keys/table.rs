@@ -23,6 +23,8 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("extendedTypesEnabled", Prefixed),
     ("globalOutstandingLimit", Prefixed),
     ("jute.maxbuffer", Bare),
+    ("multiRead.maxOps", Prefixed),
+    ("multiRead.maxResponseBytes", Prefixed),
     ("jute.maxbuffer.extrasize", Prefixed),
     ("enforceQuota", Prefixed),
     ("skipACL", Prefixed),
@@ -114,6 +116,8 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("ssl.enabledProtocols", Prefixed),
     ("ssl.ciphersuites", Prefixed),
     ("ssl.clientAuth", Prefixed),
+    ("ssl.crl", Prefixed),
+    ("ssl.crl.location", Prefixed),
     ("ssl.hostnameVerification", Prefixed),
     ("ssl.clientHostnameVerification", Prefixed),
     ("ssl.allowReverseDnsLookup", Prefixed),
@@ -144,6 +148,8 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("ssl.quorum.enabledProtocols", Prefixed),
     ("ssl.quorum.ciphersuites", Prefixed),
     ("ssl.quorum.clientAuth", Prefixed),
+    ("ssl.quorum.crl", Prefixed),
+    ("ssl.quorum.crl.location", Prefixed),
     ("ssl.quorum.hostnameVerification", Prefixed),
     ("ssl.quorum.clientHostnameVerification", Prefixed),
     ("ssl.quorum.allowReverseDnsLookup", Prefixed),
@@ -171,6 +177,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("security.auth_to_local", Prefixed),
     ("quorum.auth.kerberos.servicePrincipal", Field),
     // Our own.
+    ("quorate.admin.trustLoopback", Prefixed),
     ("quorate.ensembleId", Prefixed),
     ("quorate.members.file", Prefixed),
     ("quorate.members.version", Prefixed),
@@ -269,6 +276,7 @@ pub(super) const NO_MEANING: &[(&str, Scope, &str)] = &[
     ("jvm.pause.warn-threshold.ms", Field, JAVA),
     ("kerberos.canonicalizeHostNames", Prefixed, KERBEROS),
     ("kerberos.minReLoginTimeMs", Prefixed, KERBEROS),
+    ("kerberos.shutdownTimeoutMs", Prefixed, KERBEROS),
     ("kinit", Prefixed, KERBEROS),
     (
         "leader.ackLoggingFrequency",
@@ -495,14 +503,11 @@ pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
     ),
 ];
 
-const REVOCATION: &str = "revoked certificates are not detected; use certificates with a short lifetime, and \
-                          replace the CA if one of them is compromised";
+const REVOCATION: &str = "OCSP responders are not asked, but ssl.crl checks revocation lists";
 
 /// Keys that ask for a protection, or for a quorum, that is not there: refused when they are on.
 pub(super) const GUARDED: &[(&str, Scope, &str)] = &[
-    ("ssl.crl", Prefixed, REVOCATION),
     ("ssl.ocsp", Prefixed, REVOCATION),
-    ("ssl.quorum.crl", Prefixed, REVOCATION),
     ("ssl.quorum.ocsp", Prefixed, REVOCATION),
 ];
 

@@ -7,7 +7,7 @@ use tracing::{info, warn};
 
 use super::ServeError;
 use super::keys::open_tls;
-use crate::admin;
+use crate::admin::{self, token};
 use crate::config::{MetricsProvider, Mode};
 use crate::context::ServerContext;
 use crate::net::client_port::ClientPort;
@@ -30,6 +30,13 @@ async fn open_admin(context: &Arc<ServerContext>) -> Result<Option<TcpListener>,
     let Some(admin) = &context.settings.admin else {
         return Ok(None);
     };
+    if !admin.trusts_loopback
+        && let Err(e) = token::write(&context.settings.data_dir, &context.admin_token)
+    {
+        warn!(
+            "cannot write the admin token to the data directory: {e}; local callers need a login"
+        );
+    }
     if let Some(keys) = &admin.keys {
         // They are the keys for other servers.
         let contexts = open_tls(context, keys, Listener::Quorum)?;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tracing::info;
-use zk_wire::membership::HostPort;
+use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::ServeError;
-use crate::config::{Mode, Settings};
+use crate::config::{BindAddress, Mode, Settings, bind};
 use crate::context::ServerContext;
 use crate::driver::router::PeerPorts;
 use crate::lifecycle::memory::Shares;
@@ -32,7 +32,23 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
     let contexts = super::keys::open_tls(context, &tls.keys, Listener::Quorum)?;
     let (subject, ends) = contexts.own_certificate();
     info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
-    Ok(PeerSecurity::new(contexts, tls.dials, tls.takes_plain))
+    let own_line = members::at_start(settings).and_then(|(sid, configs)| {
+        configs
+            .committed
+            .servers
+            .get(&sid)
+            .or(settings.joining.as_ref())
+            .cloned()
+    });
+    let places = own_line.iter().flat_map(ServerSpec::election_places);
+    // The line of the server itself may have a wildcard address, which nobody dials.
+    let hosts = places.filter(|place| !matches!(bind(&place.host, 0), BindAddress::All(_)));
+    let hosts = hosts
+        .map(|place| quorate_dns::certified(&place.host).to_owned())
+        .collect();
+    let security = PeerSecurity::new(contexts, tls.clone(), hosts, context.peer_failures.clone());
+    tokio::spawn(security.clone().check_own_certificate());
+    Ok(security)
 }
 
 /// The ports of a member; `None`: there are no members.

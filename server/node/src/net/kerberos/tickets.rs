@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use zk_kerberos::{ANSWER_LEN_MAX, Credential, Principal, Question};
+use zk_kerberos::{ANSWER_LEN_MAX, Credential, NoTicket, Principal, Question};
 use zk_wire::membership::HostPort;
 
 use super::{now, random};
@@ -104,7 +104,10 @@ async fn fetch(kerberos: &LearnerKerberos, service: &Principal) -> Result<Creden
         let question = Question::new(client, service, &keytab, now(), random(), random());
         let question = question.map_err(|e| e.to_string())?;
         match timeout(PATIENCE, ask(kdc, &question.message)).await {
-            Ok(Ok(answer)) => return question.answered(&answer).map_err(|e| e.to_string()),
+            Ok(Ok(answer)) => match question.answered(&answer) {
+                Err(e @ NoTicket::Unavailable) => unreached.push(format!("{kdc}: {e}")),
+                outcome => return outcome.map_err(|e| e.to_string()),
+            },
             Ok(Err(e)) => unreached.push(format!("{kdc}: {e}")),
             Err(_) => unreached.push(format!("{kdc}: no answer in {} s", PATIENCE.as_secs())),
         }
@@ -129,4 +132,59 @@ async fn ask(kdc: &HostPort, question: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut answer = vec![0; len];
     stream.read_exact(&mut answer).await?;
     Ok(answer)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+    use zk_kerberos::testing::{keytab, keytab_entry};
+
+    use super::*;
+    use crate::config::ServiceKerberos;
+
+    /// A KDC on loopback that answers one question with a `KRB-ERROR` of this code.
+    async fn refusing(code: u8) -> HostPort {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let fields: [&[u8]; 5] = [
+            b"\x7e\x3e\x30\x3c\xa0\x03\x02\x01\x05\xa1\x03\x02\x01\x1e",
+            b"\xa4\x11\x18\x0f20260101000000Z\xa5\x03\x02\x01\x00\xa6\x03\x02\x01",
+            &[code],
+            b"\xa9\x03\x1b\x01R",
+            b"\xaa\x0e\x30\x0c\xa0\x03\x02\x01\x03\xa1\x05\x30\x03\x1b\x01z",
+        ];
+        let answer = fields.concat();
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut question = vec![0; stream.read_u32().await.unwrap() as usize];
+            stream.read_exact(&mut question).await.unwrap();
+            stream
+                .write_u32(answer.len().try_into().unwrap())
+                .await
+                .unwrap();
+            stream.write_all(&answer).await.unwrap();
+        });
+        HostPort {
+            host: "127.0.0.1".to_owned(),
+            port,
+        }
+    }
+
+    #[tokio::test]
+    async fn the_next_kdc_is_asked_after_one_that_is_unavailable() {
+        let principal: Principal = "zk/a@R".parse().unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, keytab(&[keytab_entry(&principal, 1, 18, &[1; 32])])).unwrap();
+        let kerberos = LearnerKerberos {
+            own: ServiceKerberos {
+                principal,
+                keytab: file.path().to_owned(),
+            },
+            peers: "zk/_HOST".to_owned(),
+            kdcs: vec![refusing(29).await, refusing(7).await],
+            kdcs_from: "krb5.conf".into(),
+        };
+        let why = Tickets::default().get(&kerberos, "b").await.unwrap_err();
+        assert!(why.contains("does not know the service"), "{why}");
+    }
 }

@@ -1,6 +1,5 @@
 //! Handshakes: one per connection, bounded in number and time, each failure with its reason.
 
-use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +12,9 @@ use zk_wire::Id;
 
 use super::certificate::Certificate;
 use super::context::Contexts;
-use super::verifier::REFUSED;
-use super::{hosts, name, refusal};
+use super::name;
+use super::refusal::{self, CLIENT};
+use super::verifier::explained;
 use crate::config::Settings;
 use crate::observability::metrics::{Limit, Metrics};
 
@@ -112,31 +112,31 @@ impl Contexts {
     /// The client is not let in.
     pub async fn accept(&self, stream: TcpStream) -> Result<Accepted, Refusal> {
         let from = stream.peer_addr();
-        let acceptor = tokio_rustls::TlsAcceptor::from(self.present().config.clone());
-        let handshake = REFUSED.scope(RefCell::new(None), async {
-            let outcome = acceptor.accept(stream).await;
-            outcome.map_err(|e| {
-                let refused = REFUSED.with(|slot| slot.borrow_mut().take());
-                let why = refusal::reason(&e, refused.as_ref(), self.settings.asked_by);
-                if refusal::is_of_client(&e) {
-                    Refusal::Unknown(why)
-                } else {
-                    Refusal::Failed(why)
-                }
-            })
-        });
-        let stream = timeout(HANDSHAKE_MAX, handshake)
+        let context = self.present();
+        let handshake =
+            explained(tokio_rustls::TlsAcceptor::from(context.config.clone()).accept(stream));
+        let outcome = timeout(HANDSHAKE_MAX, handshake)
             .await
-            .map_err(|_| Refusal::Slow)??;
-        let shown = stream.get_ref().1.peer_certificates();
-        let identities = match shown.and_then(|chain| chain.first()).cloned() {
-            Some(own) => {
-                let from = from.map_err(|e| Refusal::Failed(e.to_string()))?.ip();
-                let checked = hosts::check(&own, from, self.settings.client_hosts).await;
-                checked.map_err(Refusal::Unknown)?;
-                identities(&own)?
+            .map_err(|_| Refusal::Slow)?;
+        let stream = outcome.map_err(|failure| {
+            let why = refusal::reason(&failure, CLIENT, self.settings.asked_by);
+            match refusal::is_about_certificate(&failure.0) {
+                true => Refusal::Unknown(why),
+                false => Refusal::Failed(why),
             }
-            None => Vec::new(),
+        })?;
+        let identities = match stream.get_ref().1.peer_certificates() {
+            Some(chain @ [own, ..]) => {
+                let from = from.map_err(|e| Refusal::Failed(e.to_string()))?.ip();
+                let checked = context
+                    .hosts(chain)
+                    .check_source(from, self.settings.client_hosts)
+                    .await;
+                checked
+                    .map_err(|why| Refusal::Unknown(format!("the client's certificate {why}")))?;
+                identities(own)?
+            }
+            Some([]) | None => Vec::new(),
         };
         Ok(Accepted { stream, identities })
     }

@@ -1,6 +1,6 @@
 //! The few fields of an X.509 certificate that are shown to people or become an identity.
 //!
-//! What makes a certificate good is not decided here but by rustls and `version_one`.
+//! What makes a certificate good is not decided here but in `trusted`.
 
 use jiff::SignedDuration;
 use jiff::civil::date;

@@ -3,21 +3,22 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{SubjectPublicKeyInfoDer, UnixTime};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 use tracing::warn;
 
+use super::algorithms::unsupported_key;
 use super::certificate::{Certificate, time_text};
-use super::chain::ChainVerifier;
 use super::files::{Files, StoreError};
+use super::hosts::Hosts;
+use super::name;
 use super::stores::Identity;
 use super::trusted::Trusted;
-use super::verifier::ClientVerifier;
-use super::{elliptic, name};
-use crate::config::{ClientAuth, ServerNames, TlsSettings, TlsVersion};
+use super::verifier::Verifier;
+use crate::config::{ClientAuth, TlsSettings, TlsVersion};
 use crate::observability::metrics::Validity;
 
 /// A configuration and what it is made of.
@@ -28,6 +29,10 @@ pub(super) struct Context {
     pub(super) client: Option<Arc<ClientConfig>>,
     /// What the configuration was made from.
     pub(super) files: Files,
+    /// `None` if no certificate of the other side is checked.
+    trusted: Option<Arc<Trusted>>,
+    /// The server's own certificates.
+    pub(super) chain: Vec<CertificateDer<'static>>,
     /// Subject of the server's certificate.
     pub(super) subject: String,
     /// First and last second of this certificate, since 1970.
@@ -41,57 +46,47 @@ impl Context {
         let bad = |why: String| StoreError::content(files.chain_path(), why);
         let provider = CryptoProvider {
             cipher_suites: suites(&settings.offered.cipher_suites),
-            ..ring::default_provider()
+            ..aws_lc_rs::default_provider()
         };
         let provider = Arc::new(provider);
-        let builder = ServerConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&versions(&settings.offered.versions))
-            .map_err(|e| {
-                bad(format!(
-                    "the TLS versions and cipher suites do not match: {e}"
-                ))
-            })?;
-        let is_needed = settings.client_auth != ClientAuth::None || settings.dials.is_some();
-        let trusted = match files.trusted()? {
-            Some((path, trusted)) if is_needed => Some((path, Trusted::new(path, trusted)?)),
-            _ => None,
+        let versions = versions(&settings.offered.versions);
+        let mismatch = |e| {
+            bad(format!(
+                "the TLS versions and cipher suites do not match: {e}"
+            ))
         };
-        let builder = match &trusted {
-            Some((path, trusted)) if settings.client_auth != ClientAuth::None => {
-                let verifier = client_verifier(settings.client_auth, trusted.clone(), &provider);
-                let verifier = verifier.map_err(|why| StoreError::content(path, why))?;
-                builder.with_client_cert_verifier(verifier)
-            }
-            _ => builder.with_no_client_auth(),
+        let builder = ServerConfig::builder_with_provider(provider.clone());
+        let builder = builder
+            .with_protocol_versions(&versions)
+            .map_err(mismatch)?;
+        let verifier = verifier(settings, &files, &provider)?;
+        let builder = match verifier
+            .clone()
+            .filter(|_| settings.client_auth != ClientAuth::None)
+        {
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
+            None => builder.with_no_client_auth(),
         };
         let Identity { chain, key } = files.identity()?;
         let own = chain.first().and_then(|own| Certificate::parse(own));
         let own = own.ok_or_else(|| bad("cannot read the first certificate".into()))?;
         let subject = name::rfc2253(own.subject).unwrap_or_default();
         let (not_before, not_after) = (own.not_before, own.not_after);
-        let unfit = "the certificate and the private key do not match";
-        let key = provider
-            .key_provider
-            .load_private_key(elliptic::completed(key, own.public_key))
-            .map_err(|e| bad(format!("{unfit}: {e}")))?;
-        // rustls would read the whole certificate for this and refuse one of version 1, which people
-        // make by hand without extensions and Apache serves.
-        let fits = |public: SubjectPublicKeyInfoDer<'_>| *public == *own.public_key;
-        if !key.public_key().is_none_or(fits) {
-            return Err(bad(unfit.into()));
-        }
-        let own = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
-        let client = match (settings.dials, trusted) {
-            (None, _) => None,
-            (Some(names), Some((path, trusted))) => {
-                let client = client(settings, names, trusted, &provider, own.clone());
-                Some(client.map_err(|why| StoreError::content(path, why))?)
+        let own = certified_key(&chain, key, &own, &provider).map_err(bad)?;
+        let client = match verifier.clone().filter(|_| settings.dials) {
+            Some(verifier) => {
+                let builder = ClientConfig::builder_with_provider(provider);
+                let builder = builder
+                    .with_protocol_versions(&versions)
+                    .map_err(mismatch)?;
+                let builder = builder
+                    .dangerous()
+                    .with_custom_certificate_verifier(verifier);
+                let mut config = builder.with_client_cert_resolver(own.clone());
+                config.resumption = Resumption::disabled();
+                Some(Arc::new(config))
             }
-            (Some(_), None) => {
-                return Err(bad(
-                    "there is no trust store to check certificates with".into()
-                ));
-            }
+            None => None,
         };
         let mut config = builder.with_cert_resolver(own);
         // A resumed session would not show its certificate again, which may have expired or lost
@@ -102,58 +97,22 @@ impl Context {
             config: Arc::new(config),
             client,
             files,
+            trusted: verifier.map(|verifier| verifier.trusted.clone()),
+            chain,
             subject,
             not_before,
             not_after,
         })
     }
-}
 
-/// Who looks at the certificates of those who connect. On failure says why.
-fn client_verifier(
-    client_auth: ClientAuth,
-    trusted: Trusted,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<ClientVerifier>, String> {
-    let roots = trusted.roots.clone();
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
-        // A client that learns whose certificates are wanted shows none rather than
-        // a wrong one, and nobody learns from the log what is wrong with it.
-        .clear_root_hint_subjects();
-    let verifier = match client_auth {
-        ClientAuth::Need => verifier,
-        ClientAuth::Want | ClientAuth::None => verifier.allow_unauthenticated(),
-    };
-    let verifier = verifier.build().map_err(|e| e.to_string())?;
-    let algorithms = provider.signature_verification_algorithms;
-    Ok(ClientVerifier::around(verifier, trusted, algorithms))
-}
+    /// The hosts that a validated chain is for.
+    pub(super) fn hosts(&self, chain: &[CertificateDer<'_>]) -> Hosts {
+        self.trusted
+            .as_ref()
+            .map(|trusted| Hosts::of(chain, trusted))
+            .unwrap_or_default()
+    }
 
-/// The side that dials: it shows the same certificate and trusts the same authorities. On failure says why.
-fn client(
-    settings: &TlsSettings,
-    names: ServerNames,
-    trusted: Trusted,
-    provider: &Arc<CryptoProvider>,
-    own: Arc<SingleCertAndKey>,
-) -> Result<Arc<ClientConfig>, String> {
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&versions(&settings.offered.versions))
-        .map_err(|e| format!("the TLS versions and cipher suites do not match: {e}"))?;
-    let verifier = ChainVerifier {
-        trusted,
-        names,
-        provider: provider.clone(),
-    };
-    let mut config = builder
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_cert_resolver(own);
-    config.resumption = Resumption::disabled();
-    Ok(Arc::new(config))
-}
-
-impl Context {
     /// Why clients would refuse the server's own certificate at this moment.
     pub(super) fn expired(&self) -> Option<String> {
         let ended = (self.not_after < UnixTime::now().as_secs()).then(|| time_text(self.not_after));
@@ -166,6 +125,46 @@ impl Context {
     }
 }
 
+/// Pairs the server's chain with its private key, after checking that they belong together.
+fn certified_key(
+    chain: &[CertificateDer<'static>],
+    key: PrivateKeyDer<'static>,
+    own: &Certificate<'_>,
+    provider: &CryptoProvider,
+) -> Result<Arc<SingleCertAndKey>, String> {
+    if let Some(why) = chain.first().and_then(|own| unsupported_key(own)) {
+        return Err(format!("the certificate {why}"));
+    }
+    let mismatch = "the certificate and the private key do not match";
+    let key = provider
+        .key_provider
+        .load_private_key(key)
+        .map_err(|e| format!("{mismatch}: {e}"))?;
+    // rustls's own check parses the whole certificate and refuses X.509 version 1, which Apache serves.
+    let matches = |public: SubjectPublicKeyInfoDer<'_>| *public == *own.public_key;
+    if !key.public_key().is_none_or(matches) {
+        return Err(mismatch.into());
+    }
+    Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
+}
+
+/// The verifier of the other side's certificates; `None` if none is checked.
+fn verifier(
+    settings: &TlsSettings,
+    files: &Files,
+    provider: &CryptoProvider,
+) -> Result<Option<Arc<Verifier>>, StoreError> {
+    let is_needed = settings.client_auth != ClientAuth::None || settings.dials;
+    let Some((path, certificates)) = files.trusted()?.filter(|_| is_needed) else {
+        return Ok(None);
+    };
+    Ok(Some(Arc::new(Verifier {
+        trusted: Arc::new(Trusted::new(path, certificates, files.revocations()?)?),
+        algorithms: provider.signature_verification_algorithms,
+        is_mandatory: settings.client_auth == ClientAuth::Need,
+    })))
+}
+
 fn versions(wanted: &[TlsVersion]) -> Vec<&'static rustls::SupportedProtocolVersion> {
     let rustls = |version: &TlsVersion| match version {
         TlsVersion::V12 => &rustls::version::TLS12,
@@ -176,7 +175,7 @@ fn versions(wanted: &[TlsVersion]) -> Vec<&'static rustls::SupportedProtocolVers
 
 /// The suites of these names, all of them when none is named.
 fn suites(names: &[String]) -> Vec<SupportedCipherSuite> {
-    let all = ring::ALL_CIPHER_SUITES.iter().copied();
+    let all = aws_lc_rs::ALL_CIPHER_SUITES.iter().copied();
     let wanted = |suite: &SupportedCipherSuite| {
         let own = format!("{:?}", suite.suite());
         names.is_empty() || names.contains(&own)

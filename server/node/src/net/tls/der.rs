@@ -6,6 +6,8 @@ use x509_parser::asn1_rs::{Any, FromDer as _};
 pub(super) const INTEGER: u8 = 0x02;
 /// Tag of bytes.
 pub(super) const OCTET_STRING: u8 = 0x04;
+/// Tag of an object identifier.
+pub(super) const OID: u8 = 0x06;
 /// Tag of a sequence.
 pub(super) const SEQUENCE: u8 = 0x30;
 
@@ -32,6 +34,27 @@ pub(super) fn next(der: &[u8]) -> Option<(Element<'_>, &[u8])> {
 pub(super) fn expect(tag: u8, der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (element, rest) = next(der)?;
     (element.tag == tag).then_some((element.content, rest))
+}
+
+/// Encodes an element whose content is the concatenation of `parts`.
+pub(super) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    let content = parts.concat();
+    let len = content
+        .len()
+        .to_be_bytes()
+        .into_iter()
+        .skip_while(|byte| *byte == 0);
+    let len: Vec<u8> = len.collect();
+    let header = match len.as_slice() {
+        [] => vec![tag, 0],
+        [short] if *short < 0x80 => vec![tag, *short],
+        long => [
+            &[tag, 0x80 | u8::try_from(long.len()).unwrap_or_default()],
+            long,
+        ]
+        .concat(),
+    };
+    [header, content].concat()
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use thiserror::Error;
+use webpki::{CertRevocationList, OwnedCertRevocationList};
 use zk_core::Secret;
 
 use super::form::{self, Form};
@@ -20,6 +22,9 @@ use crate::text_file::text_of;
 
 /// Larger than any set of certificates; a wrong file in its place must not fill the memory.
 const FILE_LEN_MAX: u64 = 4 << 20;
+
+/// Enough for the revocation lists of some hundred thousand certificates.
+const REVOCATIONS_LEN_MAX: u64 = 32 << 20;
 
 /// Longer than any password. It is hashed again and again.
 const PASSWORD_LEN_MAX: u64 = 4096;
@@ -77,6 +82,7 @@ pub(super) struct Files {
     /// The certificates, where they are not in the file of the key.
     chain: Option<Content>,
     trust: Option<Store>,
+    revocations: Option<Content>,
 }
 
 impl Files {
@@ -91,6 +97,11 @@ impl Files {
                 false => None,
             },
             trust: trust.map(|at| Store::read(at, "ca.crt")).transpose()?,
+            revocations: settings
+                .revocations
+                .clone()
+                .map(|path| content(path, REVOCATIONS_LEN_MAX))
+                .transpose()?,
         })
     }
 
@@ -113,6 +124,33 @@ impl Files {
             Form::Jks => store.opened(jks::identity),
             Form::Pkcs12 => store.opened(pkcs12::identity),
         }
+    }
+
+    /// The revocation lists: several in PEM, or one in DER. Empty only if revocation is not checked.
+    pub(super) fn revocations(&self) -> Result<Vec<CertRevocationList<'static>>, StoreError> {
+        let Some(Content { path, raw }) = &self.revocations else {
+            return Ok(Vec::new());
+        };
+        let bad = |why: String| StoreError::content(path, why);
+        let text = text_of(raw);
+        let lists = match pem::is_pem(&text) {
+            true => CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).collect(),
+            false => Ok(vec![CertificateRevocationListDer::from(raw.clone())]),
+        };
+        let lists: Vec<_> = lists.map_err(|e| bad(format!("it is not a PEM file: {e}")))?;
+        if lists.is_empty() {
+            return Err(bad("it has no revocation list (X509 CRL), and lists are not downloaded; name their file in ssl.crl.location or \
+                 ssl.quorum.crl.location".to_owned()));
+        }
+        let parse = |der: &CertificateRevocationListDer<'_>| {
+            OwnedCertRevocationList::from_der(der).map(Into::into).map_err(|e| {
+                bad(format!(
+                    "cannot read a revocation list ({e}); it must be complete and of version 2, which OpenSSL writes if \
+                     crlnumber is set"
+                ))
+            })
+        };
+        lists.iter().map(parse).collect()
     }
 
     /// The certificates that may sign others, and the file that has them.

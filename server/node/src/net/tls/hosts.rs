@@ -1,120 +1,232 @@
-//! Whether who connects comes from a host that is in the certificate shown: `ssl.clientHostnameVerification`.
+//! Host name verification, as in Java's `HostnameChecker` and in `ZKTrustManager` of Apache ZooKeeper 3.9.
 //!
-//! Source: `ZKTrustManager.performHostVerification` of Apache ZooKeeper 3.9: first the address, then the names that
-//! name servers have for it. A name counts only if it leads back to the address, as with Java's `getHostName`.
+//! A dialed host must be in the certificate. For an incoming connection, the certificate must have its source address, or
+//! a name from reverse DNS that resolves to that address again.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::{FromDer as _, X509Version};
 
+use super::name::for_log;
+use super::trusted::Trusted;
 use crate::config::ClientHosts;
 
-/// Bound of all questions to name servers. Whoever waits for the answer is no client yet.
+/// The longest time for all DNS lookups of one check.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
 
-/// Names that are tried.
+/// The most names of an address that are tried.
 const NAMES_MAX: usize = 8;
 
-/// Checks the certificate that who connects from `address` shows. On failure says why.
-pub(super) async fn check(
-    certificate: &CertificateDer<'_>,
-    address: IpAddr,
-    hosts: ClientHosts,
-) -> Result<(), String> {
-    if hosts == ClientHosts::Unchecked {
-        return Ok(());
+/// The hosts that a certificate is valid for.
+#[derive(Debug, Default)]
+pub(super) struct Hosts {
+    /// They may have a wildcard in their first label.
+    names: Vec<String>,
+    addresses: Vec<IpAddr>,
+    /// X.509 version 1 has no alternative names.
+    pub(super) is_version_one: bool,
+}
+
+fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    Some(X509Certificate::from_der(der).ok()?.1)
+}
+
+impl Hosts {
+    /// The hosts of the first certificate of a chain.
+    pub(super) fn of(chain: &[CertificateDer<'_>], trusted: &Trusted) -> Self {
+        let mut hosts = Self::default();
+        let Some((der, intermediates)) = chain.split_first() else {
+            return hosts;
+        };
+        let Some(leaf) = parse(der) else {
+            return hosts;
+        };
+        hosts.is_version_one = leaf.version() == X509Version::V1;
+        let alternatives = leaf.subject_alternative_name().ok().flatten();
+        for name in alternatives
+            .iter()
+            .flat_map(|names| &names.value.general_names)
+        {
+            if let GeneralName::DNSName(name) = name {
+                hosts.names.push((*name).to_owned());
+            } else if let GeneralName::IPAddress(bytes) = name {
+                hosts
+                    .addresses
+                    .extend(<[u8; 4]>::try_from(*bytes).map(IpAddr::from));
+                hosts
+                    .addresses
+                    .extend(<[u8; 16]>::try_from(*bytes).map(IpAddr::from));
+            }
+        }
+        // Path validation applies name constraints only to alternative names, so a common name would evade them.
+        let is_unconstrained =
+            |der: &&[u8]| parse(der).is_some_and(|ca| matches!(ca.name_constraints(), Ok(None)));
+        let common_name = leaf
+            .subject()
+            .iter_common_name()
+            .last()
+            .and_then(|name| name.as_str().ok());
+        if let Some(name) = common_name
+            && hosts.names.is_empty()
+            && trusted
+                .issuers(der, intermediates)
+                .iter()
+                .all(is_unconstrained)
+        {
+            match name.parse() {
+                Ok(address) if hosts.addresses.is_empty() => hosts.addresses.push(address),
+                Ok(_) => {}
+                Err(_) => hosts.names.push(name.to_owned()),
+            }
+        }
+        hosts
     }
-    let address = address.to_canonical();
-    let refused = |why: &str| {
-        let setting = "clientHostnameVerification requires it";
+
+    fn has(&self, host: &str) -> bool {
+        match host.parse::<IpAddr>() {
+            Ok(address) => self.addresses.contains(&address.to_canonical()),
+            Err(_) => self.names.iter().any(|name| matches_name(name, host)),
+        }
+    }
+
+    /// Checks the host that was dialed. The error follows the words "the certificate".
+    pub(super) fn check_dialed(&self, host: &str) -> Result<(), String> {
+        if self.has(host) {
+            return Ok(());
+        }
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        let all: Vec<String> = self.names.iter().cloned().chain(addresses).collect();
         Err(format!(
-            "the client's certificate is not valid for its address {address}, and {setting}{why}"
+            "is not valid for the host {host}, only for {}",
+            for_log(&all.join(", "))
         ))
-    };
-    // Those of version 1 have no names of hosts.
-    let Ok(certificate) = ParsedCertificate::try_from(certificate) else {
-        return refused("");
-    };
-    if verify_server_name(&certificate, &ServerName::IpAddress(address.into())).is_ok() {
-        return Ok(());
     }
-    if hosts == ClientHosts::ByAddress {
-        return refused("; allowReverseDnsLookup=true also accepts a host name of this address");
+
+    /// Checks the source address of an incoming connection. The error follows the words "the certificate".
+    pub(super) async fn check_source(
+        &self,
+        address: IpAddr,
+        rule: ClientHosts,
+    ) -> Result<(), String> {
+        let address = address.to_canonical();
+        let detail = match rule {
+            ClientHosts::Unchecked => return Ok(()),
+            _ if self.addresses.contains(&address) => return Ok(()),
+            ClientHosts::ByAddress => {
+                "; allowReverseDnsLookup=true also accepts a host name of this address"
+            }
+            ClientHosts::ByName => match timeout(LOOKUP_MAX, self.has_a_name_of(address)).await {
+                Ok(true) => return Ok(()),
+                Ok(false) | Err(_) => {
+                    ", nor is it valid for a host name of this address in the DNS"
+                }
+            },
+        };
+        Err(format!(
+            "is not valid for its address {address}, and clientHostnameVerification requires it{detail}"
+        ))
     }
-    match timeout(LOOKUP_MAX, has_a_name_of(&certificate, address)).await {
-        Ok(true) => Ok(()),
-        Ok(false) | Err(_) => {
-            refused(", nor is it valid for a host name of this address in the DNS")
+
+    async fn has_a_name_of(&self, address: IpAddr) -> bool {
+        for name in quorate_dns::names(address)
+            .await
+            .into_iter()
+            .take(NAMES_MAX)
+        {
+            if self.has(&name) && resolves_to(&name, address).await {
+                return true;
+            }
         }
+        false
     }
 }
 
-async fn has_a_name_of(certificate: &ParsedCertificate<'_>, address: IpAddr) -> bool {
-    for name in quorate_dns::names(address)
-        .await
-        .into_iter()
-        .take(NAMES_MAX)
-    {
-        let fits = ServerName::try_from(name.as_str())
-            .is_ok_and(|name| verify_server_name(certificate, &name).is_ok());
-        if fits && leads_to(&name, address).await {
-            return true;
-        }
-    }
-    false
-}
-
-/// Whoever owns an address decides what it is called, but not where that name leads.
-async fn leads_to(name: &str, address: IpAddr) -> bool {
+/// The owner of an address controls its reverse name, but not the addresses of that name.
+async fn resolves_to(name: &str, address: IpAddr) -> bool {
     let found = quorate_dns::addresses(name, 0).await;
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
+/// A wildcard matches any part of the first label, and needs further labels.
+fn matches_name(pattern: &str, host: &str) -> bool {
+    let [pattern, host] =
+        [pattern, host].map(|name| name.trim_end_matches('.').to_ascii_lowercase());
+    let wildcard = || {
+        let ((first, domain), (label, host_domain)) =
+            (pattern.split_once('.')?, host.split_once('.')?);
+        let (prefix, suffix) = first.split_once('*')?;
+        Some(domain == host_domain && label.strip_prefix(prefix)?.ends_with(suffix))
+    };
+    pattern == host || wildcard() == Some(true)
+}
+
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, KeyPair};
-
     use super::*;
 
-    fn certificate(host: &str) -> CertificateDer<'static> {
-        let params = CertificateParams::new(vec![host.to_owned()]).unwrap();
-        let signed = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        signed.der().clone()
+    fn hosts(names: &[&str], addresses: &[&str]) -> Hosts {
+        Hosts {
+            names: names.iter().map(|name| (*name).to_owned()).collect(),
+            addresses: addresses
+                .iter()
+                .map(|address| address.parse().unwrap())
+                .collect(),
+            is_version_one: false,
+        }
+    }
+
+    #[test]
+    fn a_wildcard_matches_within_the_first_label() {
+        for (pattern, host, expected) in [
+            ("Zk1.example.org", "zk1.EXAMPLE.org.", true),
+            ("*.example.org", "zk1.example.org", true),
+            ("zk*.example.org", "zk1.example.org", true),
+            ("zk*.example.org", "db1.example.org", false),
+            ("ab*ba.example.org", "aba.example.org", false),
+            ("*.example.org", "a.zk1.example.org", false),
+            ("*.example.org", "example.org", false),
+            ("zk1.*.org", "zk1.example.org", false),
+            ("*", "zk1", false),
+            ("*.0.0.1", "127.0.0.1", false),
+        ] {
+            assert_eq!(
+                hosts(&[pattern], &[]).has(host),
+                expected,
+                "{pattern} for {host}"
+            );
+        }
     }
 
     #[tokio::test]
-    async fn a_certificate_is_for_the_address_that_it_comes_from() {
-        let from = "127.0.0.1".parse().unwrap();
-        let mapped = "::ffff:127.0.0.1".parse().unwrap();
-        for hosts in [ClientHosts::ByAddress, ClientHosts::ByName] {
-            for from in [from, mapped] {
-                check(&certificate("127.0.0.1"), from, hosts).await.unwrap();
-                let why = check(&certificate("127.0.0.2"), from, hosts).await;
-                let why = why.unwrap_err();
-                assert!(why.contains("not valid for its address 127.0.0.1"), "{why}");
-            }
+    async fn a_source_address_needs_its_own_entry_or_a_confirmed_reverse_name() {
+        let from = "::ffff:127.0.0.1".parse().unwrap();
+        for rule in [ClientHosts::ByAddress, ClientHosts::ByName] {
+            hosts(&[], &["127.0.0.1"])
+                .check_source(from, rule)
+                .await
+                .unwrap();
+            let why = hosts(&["other"], &["127.0.0.2"])
+                .check_source(from, rule)
+                .await
+                .unwrap_err();
+            assert!(why.contains("not valid for its address 127.0.0.1"), "{why}");
         }
-        let localhost = certificate("localhost");
-        let by_address = check(&localhost, from, ClientHosts::ByAddress).await;
-        assert!(
-            by_address
-                .unwrap_err()
-                .contains("allowReverseDnsLookup=true")
-        );
-        check(&localhost, from, ClientHosts::Unchecked)
+        // Every machine's /etc/hosts has this name.
+        let localhost = hosts(&["localhost"], &[]);
+        localhost
+            .check_source(from, ClientHosts::ByName)
             .await
             .unwrap();
-        // Every machine's /etc/hosts has it.
-        check(&localhost, from, ClientHosts::ByName).await.unwrap();
-        let other = check(&certificate("other"), from, ClientHosts::ByName).await;
-        assert!(
-            other
-                .unwrap_err()
-                .contains("nor is it valid for a host name")
-        );
+        let why = localhost
+            .check_source(from, ClientHosts::ByAddress)
+            .await
+            .unwrap_err();
+        assert!(why.contains("allowReverseDnsLookup=true"), "{why}");
+        assert!(!resolves_to("localhost", "127.0.0.2".parse().unwrap()).await);
     }
 }

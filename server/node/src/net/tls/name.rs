@@ -4,11 +4,9 @@
 //! identities: RFC 2253, with Java's own choice of what is escaped. ACLs depend on every character,
 //! oddities included: all strings are read as UTF-8, whatever their type says.
 
-use super::der::{Element, expect, next};
+use super::der::{Element, OID, SEQUENCE, expect, next};
 
 const SET: u8 = 0x31;
-const SEQUENCE: u8 = 0x30;
-const OID: u8 = 0x06;
 
 /// UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
 const STRINGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];

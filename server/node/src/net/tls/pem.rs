@@ -8,6 +8,8 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
+use super::pbes1;
+
 const BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
 const END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
 
@@ -61,11 +63,17 @@ fn encrypted_key(text: &str) -> Option<Vec<u8>> {
 
 /// Decrypts a key; on failure says why.
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
+    if let Some(old) = pbes1::Encrypted::parse(der) {
+        let key = old
+            .decrypt(password)
+            .map_err(|why| format!("cannot decrypt the private key: {why}"))?;
+        return Ok(PrivatePkcs8KeyDer::from(key).into());
+    }
     let info = EncryptedPrivateKeyInfoRef::try_from(der)
         .map_err(|e| format!("cannot read the encrypted private key: {e}"))?;
     let key = info.decrypt(password).map_err(|e| {
         format!(
-            "cannot decrypt the private key: the password is wrong, or the encryption is not PBES2 ({e})"
+            "cannot decrypt the private key: the password is wrong, or its encryption is not supported ({e})"
         )
     })?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
@@ -73,7 +81,7 @@ fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String>
 
 #[cfg(test)]
 mod tests {
-    use rustls::crypto::ring::sign::any_supported_type;
+    use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 
     use super::*;
 

@@ -1,47 +1,69 @@
-//! Why a handshake failed, in words that help whoever runs the client.
+//! The reason of a failed handshake, for the log.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use super::certificate::time_text;
-use super::name::for_log;
-use super::verifier::Refused;
-
-/// The reason of a failed handshake; `refused` is the certificate that was not taken, `asked_by` the setting
-/// that asks for one.
-pub(super) fn reason(error: &io::Error, refused: Option<&Refused>, asked_by: &str) -> String {
-    let inner = error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<Error>());
-    match inner {
-        Some(tls) => of_tls(tls, refused, asked_by),
-        None if error.kind() == io::ErrorKind::UnexpectedEof => {
-            "the client closed the connection during the handshake".into()
-        }
-        None => error.to_string(),
-    }
+/// The other side of a handshake, as the log calls it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Remote {
+    name: &'static str,
+    /// Its certificate.
+    pub(super) certificate: &'static str,
 }
 
-/// Whether it failed for the certificate of the client, or for its showing none.
-pub(super) fn is_of_client(error: &io::Error) -> bool {
-    let inner = error.get_ref().and_then(|e| e.downcast_ref::<Error>());
+pub(super) const CLIENT: Remote = Remote {
+    name: "the client",
+    certificate: "the client certificate",
+};
+
+pub(super) const PEER: Remote = Remote {
+    name: "the other server",
+    certificate: "the other server's certificate",
+};
+
+fn tls_error(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// Whether the other side's certificate was refused or missing.
+pub(super) fn is_about_certificate(error: &io::Error) -> bool {
     matches!(
-        inner,
+        tls_error(error),
         Some(Error::NoCertificatesPresented | Error::InvalidCertificate(_))
     )
 }
 
+/// The reason for an error of `verifier::explained`. `asked_by` is the setting that requires a certificate.
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "the errors of rustls are open-ended; the rest say themselves what they are"
+    reason = "the errors of rustls are open-ended"
 )]
-fn of_tls(error: &Error, refused: Option<&Refused>, asked_by: &str) -> String {
+pub(super) fn reason(
+    (error, rejected): &(io::Error, Option<String>),
+    remote: Remote,
+    asked_by: &str,
+) -> String {
+    let Remote { name, certificate } = remote;
+    if let Some(why) = rejected {
+        return format!("{certificate} {why}");
+    }
+    let Some(error) = tls_error(error) else {
+        return match error.kind() {
+            io::ErrorKind::UnexpectedEof => {
+                format!("{name} closed the connection during the handshake")
+            }
+            _ => error.to_string(),
+        };
+    };
     match error {
         Error::NoCertificatesPresented => {
-            format!("the client sent no certificate, which {asked_by} requires")
+            format!("{name} sent no certificate, which {asked_by} requires")
         }
-        Error::InvalidCertificate(why) => of_certificate(why, refused),
+        // The chain was accepted, so this is the signature of the handshake.
+        Error::InvalidCertificate(CertificateError::BadSignature) => {
+            format!("{name} does not have the private key of its certificate")
+        }
         Error::AlertReceived(
             alert @ (AlertDescription::UnknownCA
             | AlertDescription::BadCertificate
@@ -49,57 +71,18 @@ fn of_tls(error: &Error, refused: Option<&Refused>, asked_by: &str) -> String {
             | AlertDescription::CertificateRevoked
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnsupportedCertificate),
-        ) => format!("the client does not accept this server's certificate (alert {alert:?})"),
-        Error::AlertReceived(alert) => format!("the client ended the handshake (alert {alert:?})"),
+        ) => format!("{name} does not accept this server's certificate (alert {alert:?})"),
+        Error::AlertReceived(alert) => format!("{name} ended the handshake (alert {alert:?})"),
         Error::PeerIncompatible(why) => {
             format!(
-                "client and server have no TLS version, cipher suite or key exchange in common ({why:?})"
+                "{name} and this server have no TLS version, cipher suite, key exchange or signature algorithm in common ({why:?})"
             )
         }
         Error::InvalidMessage(
             why @ (InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion),
-        ) => format!("the client does not use TLS ({why:?})"),
+        ) => {
+            format!("{name} does not use TLS ({why:?})")
+        }
         other => other.to_string(),
-    }
-}
-
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the errors of rustls are open-ended; the rest say themselves what they are"
-)]
-fn of_certificate(why: &CertificateError, refused: Option<&Refused>) -> String {
-    let (subject, issuer) = refused.map_or_else(Default::default, |refused| {
-        (for_log(&refused.subject), for_log(&refused.issuer))
-    });
-    let certificate = format!("the client certificate {subject}");
-    match why {
-        CertificateError::ExpiredContext { not_after, .. } => {
-            format!(
-                "{certificate} expired at {}",
-                time_text(not_after.as_secs())
-            )
-        }
-        CertificateError::Expired => format!("{certificate} expired"),
-        CertificateError::NotValidYetContext { not_before, .. } => {
-            format!(
-                "{certificate} is not valid before {}",
-                time_text(not_before.as_secs())
-            )
-        }
-        CertificateError::NotValidYet => format!("{certificate} is not valid yet"),
-        CertificateError::UnknownIssuer => {
-            format!("{certificate} was issued by {issuer}, which is not in the trust store")
-        }
-        // Of a certificate that was taken before: it is the handshake that is signed wrongly.
-        CertificateError::BadSignature if refused.is_none() => {
-            "the client does not have the private key of its certificate".into()
-        }
-        CertificateError::BadSignature => {
-            format!("{certificate} was not signed by the CA {issuer} of the trust store")
-        }
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            format!("{certificate} may not be used by clients (extended key usage)")
-        }
-        other => format!("{certificate} is refused: {other}"),
     }
 }

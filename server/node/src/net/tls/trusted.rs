@@ -1,30 +1,57 @@
-//! What a trust store makes of certificates: authorities, and some that are trusted for themselves.
+//! Validation of a certificate chain against a trust store and its revocation lists.
 //!
-//! Java trusts whatever certificate is in the store, its own holder included. That is how small ensembles are set up:
-//! `openssl req -x509` or `keytool -genkeypair` per server, and each certificate in the store of the others. OpenSSL
-//! marks such a one as an authority's, which rustls takes from nobody as his own.
+//! As in Java, each certificate of the store is a trust anchor, and is also accepted as an end entity itself. Small
+//! ensembles rely on that: each server has a self-signed certificate, which is in the stores of the others.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use rustls::pki_types::CertificateDer;
-use rustls::{CertificateError, Error, RootCertStore};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
+use rustls::{CertificateError, RootCertStore};
+use webpki::{
+    CertRevocationList, EndEntityCert, Error, ExpirationPolicy, KeyUsage, RevocationOptionsBuilder,
+};
 
+use super::algorithms::{unsupported_key, unsupported_signature};
+use super::certificate::{Certificate, time_text};
 use super::files::StoreError;
+use super::leaf::Leaf;
+use super::name::{for_log, rfc2253};
 
 /// The certificates of a trust store.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct Trusted {
-    /// For whom they may sign.
-    pub(super) roots: Arc<RootCertStore>,
-    certificates: Arc<[CertificateDer<'static>]>,
+    roots: RootCertStore,
+    certificates: Vec<CertificateDer<'static>>,
+    /// Empty if revocation is not checked. Otherwise each issuer needs a current list.
+    revocations: Vec<CertRevocationList<'static>>,
+}
+
+/// The side of the handshake that shows a certificate.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Usage {
+    Client,
+    Server,
+}
+
+/// Why a certificate is refused.
+#[derive(Debug)]
+pub(super) struct Rejection {
+    /// Decides the alert that the other side gets.
+    pub(super) error: CertificateError,
+    /// For the log. It begins with the subject.
+    pub(super) why: String,
+}
+
+fn quoted(rdns: &[u8]) -> String {
+    for_log(&rfc2253(rdns).unwrap_or_default())
 }
 
 impl Trusted {
-    /// Those of the file at `path`; all of them must be of use.
+    /// The certificates of the file at `path`, which must all be usable.
     pub(super) fn new(
         path: &Path,
         certificates: Vec<CertificateDer<'static>>,
+        revocations: Vec<CertRevocationList<'static>>,
     ) -> Result<Self, StoreError> {
         let mut roots = RootCertStore::empty();
         let (_, unusable) = roots.add_parsable_certificates(certificates.iter().cloned());
@@ -33,18 +60,181 @@ impl Trusted {
             return Err(StoreError::content(path, why));
         }
         Ok(Self {
-            roots: Arc::new(roots),
-            certificates: certificates.into(),
+            roots,
+            certificates,
+            revocations,
         })
     }
 
-    /// Whether `shown` is refused only for being an authority's, and is in the store itself. When it ends was looked at
-    /// before that; who has this key could sign himself any other certificate.
-    pub(super) fn vouches_for(&self, shown: &CertificateDer<'_>, refusal: &Error) -> bool {
-        let Error::InvalidCertificate(CertificateError::Other(other)) = refusal else {
-            return false;
+    /// The certificates that may have issued `leaf`: those that came with it, and their issuers in the store.
+    pub(super) fn issuers<'a>(
+        &'a self,
+        leaf: &[u8],
+        intermediates: &'a [CertificateDer<'a>],
+    ) -> Vec<&'a [u8]> {
+        let mut issuers: Vec<&[u8]> = intermediates.iter().map(AsRef::as_ref).collect();
+        let shown = issuers
+            .iter()
+            .copied()
+            .chain([leaf])
+            .filter_map(Certificate::parse);
+        let names: Vec<&[u8]> = shown.map(|certificate| certificate.issuer).collect();
+        let is_named = |der: &&[u8]| {
+            Certificate::parse(der).is_some_and(|anchor| names.contains(&anchor.subject))
         };
-        let why = other.0.downcast_ref::<webpki::Error>();
-        matches!(why, Some(webpki::Error::CaUsedAsEndEntity)) && self.certificates.contains(shown)
+        issuers.extend(self.certificates.iter().map(AsRef::as_ref).filter(is_named));
+        issuers
+    }
+
+    /// Validates a chain. Host names are checked in `hosts`.
+    pub(super) fn verify(
+        &self,
+        (shown, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        usage: Usage,
+        algorithms: &[&'static dyn SignatureVerificationAlgorithm],
+        now: UnixTime,
+    ) -> Result<(), Rejection> {
+        let (Some(fields), Some(leaf)) = (Certificate::parse(shown), Leaf::new(shown)) else {
+            let (error, why) = (
+                CertificateError::BadEncoding,
+                "is not valid X.509".to_owned(),
+            );
+            return Err(Rejection { error, why });
+        };
+        let outcome = if let Some(why) = unsupported_key(shown) {
+            Err((CertificateError::BadSignature, why))
+        } else if now.as_secs() > fields.not_after {
+            Err((
+                CertificateError::Expired,
+                format!("expired at {}", time_text(fields.not_after)),
+            ))
+        } else if now.as_secs() < fields.not_before {
+            Err((
+                CertificateError::NotValidYet,
+                format!("is not valid before {}", time_text(fields.not_before)),
+            ))
+        } else if self.certificates.contains(shown) {
+            Ok(())
+        } else {
+            let verified = self.verify_path(&leaf, intermediates, usage, algorithms, now);
+            verified.map_err(|error| {
+                let issuers = self.issuers(shown, intermediates);
+                explain(error, (shown, &issuers), &quoted(fields.issuer), usage)
+            })
+        };
+        outcome.map_err(|(error, why)| Rejection {
+            error,
+            why: format!("{} {why}", quoted(fields.subject)),
+        })
+    }
+
+    fn verify_path(
+        &self,
+        leaf: &Leaf<'_>,
+        intermediates: &[CertificateDer<'_>],
+        usage: Usage,
+        algorithms: &[&'static dyn SignatureVerificationAlgorithm],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let algorithms: Vec<_> = algorithms.iter().map(|one| leaf.algorithm(*one)).collect();
+        let algorithms: Vec<_> = algorithms.iter().map(Box::as_ref).collect();
+        let lists: Vec<_> = self.revocations.iter().collect();
+        // The builder refuses only an empty set of lists.
+        let revocation = RevocationOptionsBuilder::new(&lists).ok();
+        let revocation = revocation.map(|options| {
+            options
+                .with_expiration_policy(ExpirationPolicy::Enforce)
+                .build()
+        });
+        let usage = match usage {
+            Usage::Client => KeyUsage::client_auth(),
+            Usage::Server => KeyUsage::server_auth(),
+        };
+        EndEntityCert::try_from(&leaf.der)?
+            .verify_for_usage(
+                &algorithms,
+                &self.roots.roots,
+                intermediates,
+                now,
+                usage,
+                revocation,
+                None,
+            )
+            .map(drop)
+    }
+}
+
+/// The alert and the words for a failed path validation.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the errors of webpki are open-ended"
+)]
+fn explain(
+    error: Error,
+    (leaf, issuers): (&[u8], &[&[u8]]),
+    issuer: &str,
+    usage: Usage,
+) -> (CertificateError, String) {
+    use CertificateError as Alert;
+    let of_issuer = |unsupported: fn(&[u8]) -> Option<String>| {
+        issuers
+            .iter()
+            .find_map(|der| unsupported(der))
+            .map(|why| format!("has an issuer that {why}"))
+    };
+    let weak_key = of_issuer(unsupported_key);
+    match error {
+        Error::UnknownIssuer => (
+            Alert::UnknownIssuer,
+            format!("was issued by {issuer}, which is not in the trust store"),
+        ),
+        Error::CertExpired { not_after, .. } => (
+            Alert::Expired,
+            format!(
+                "has an issuer that expired at {}",
+                time_text(not_after.as_secs())
+            ),
+        ),
+        Error::RequiredEkuNotFoundContext(_) => {
+            let who = match usage {
+                Usage::Client => "clients",
+                Usage::Server => "servers",
+            };
+            (
+                Alert::InvalidPurpose,
+                format!("may not be used by {who} (extended key usage)"),
+            )
+        }
+        Error::CertRevoked => (Alert::Revoked, "is revoked, or its issuer is".to_owned()),
+        Error::UnknownRevocationStatus => (
+            Alert::UnknownRevocationStatus,
+            "has an issuer without a revocation list; add that list".to_owned(),
+        ),
+        Error::CrlExpired { next_update, .. } => {
+            let at = time_text(next_update.as_secs());
+            (
+                Alert::ExpiredRevocationList,
+                format!("has an issuer whose revocation list expired at {at}; renew that list"),
+            )
+        }
+        Error::InvalidSignatureForPublicKey => (
+            Alert::BadSignature,
+            weak_key
+                .unwrap_or_else(|| format!("was not signed by the CA {issuer} of the trust store")),
+        ),
+        Error::UnsupportedSignatureAlgorithmContext(_)
+        | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            let why = weak_key
+                .or_else(|| unsupported_signature(leaf))
+                .or_else(|| of_issuer(unsupported_signature));
+            (
+                Alert::BadSignature,
+                why.unwrap_or_else(|| format!("is refused: {error}")),
+            )
+        }
+        other => (
+            Alert::ApplicationVerificationFailure,
+            format!("is refused: {other}"),
+        ),
     }
 }

@@ -1,69 +1,113 @@
-//! rustls's verifier of client certificates, which also takes those of version 1 and those that are in the trust
-//! store themselves, and notes whom it refused.
+//! The verifier that rustls calls on both sides of a handshake.
 //!
-//! The error of a failed handshake says why a certificate is refused but not whose it is; people who
-//! read the log need both.
+//! The error of a failed handshake does not say whose certificate was refused, so the reason takes a side channel.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::certificate::Certificate;
-use super::name;
-use super::trusted::Trusted;
-use super::version_one::VersionOne;
-
-/// Subject and issuer of a certificate that was refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refused {
-    pub(super) subject: String,
-    pub(super) issuer: String,
-}
+use super::leaf::Leaf;
+use super::trusted::{Rejection, Trusted, Usage};
 
 tokio::task_local! {
-    /// The handshake in whose scope the verifier runs finds here what was refused.
-    pub(super) static REFUSED: RefCell<Option<Refused>>;
+    static REJECTED: RefCell<Option<String>>;
 }
 
-/// Passes everything on to `inner`, but for certificates that it does not read or take.
+/// Runs a handshake. If it fails, also returns why this side has refused a certificate, if it has.
+pub(super) async fn explained<T, E>(
+    handshake: impl Future<Output = Result<T, E>>,
+) -> Result<T, (E, Option<String>)> {
+    let scoped = async {
+        handshake
+            .await
+            .map_err(|error| (error, REJECTED.with(RefCell::take)))
+    };
+    REJECTED.scope(RefCell::default(), scoped).await
+}
+
+/// Validates chains. Host names are checked after the handshake, before any data is exchanged.
 #[derive(Debug)]
-pub(super) struct ClientVerifier {
-    inner: Arc<dyn ClientCertVerifier>,
-    trusted: Trusted,
-    algorithms: WebPkiSupportedAlgorithms,
+pub(super) struct Verifier {
+    pub(super) trusted: Arc<Trusted>,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
+    /// Whether a client must show a certificate.
+    pub(super) is_mandatory: bool,
 }
 
-impl ClientVerifier {
-    /// `inner` trusts the same.
-    pub(super) fn around(
-        inner: Arc<dyn ClientCertVerifier>,
-        trusted: Trusted,
-        algorithms: WebPkiSupportedAlgorithms,
-    ) -> Arc<Self> {
-        Arc::new(Self {
-            inner,
-            trusted,
-            algorithms,
+impl Verifier {
+    fn verify(
+        &self,
+        chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        usage: Usage,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let verified = self.trusted.verify(chain, usage, self.algorithms.all, now);
+        verified.map_err(|Rejection { error, why }| {
+            // Outside of `explained`, nobody asks for the reason.
+            drop(REJECTED.try_with(|slot| slot.replace(Some(why))));
+            error.into()
         })
     }
 }
 
-impl ClientCertVerifier for ClientVerifier {
-    fn offer_client_auth(&self) -> bool {
-        self.inner.offer_client_auth()
-    }
+/// rustls reads the key only from a certificate of version 3.
+fn rewritten(certificate: &CertificateDer<'_>) -> Result<CertificateDer<'static>, Error> {
+    Ok(Leaf::new(certificate)
+        .ok_or(CertificateError::BadEncoding)?
+        .der)
+}
 
+/// The methods that both traits of rustls have.
+macro_rules! handshake_signatures {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            verify_tls12_signature(
+                message,
+                &rewritten(certificate)?,
+                signature,
+                &self.algorithms,
+            )
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            verify_tls13_signature(
+                message,
+                &rewritten(certificate)?,
+                signature,
+                &self.algorithms,
+            )
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            self.algorithms.supported_schemes()
+        }
+    };
+}
+
+impl ClientCertVerifier for Verifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.inner.client_auth_mandatory()
+        self.is_mandatory
     }
 
+    /// A client that knew the trusted CAs would send no certificate instead of a wrong one, and the log could not say
+    /// what is wrong with it.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.inner.root_hint_subjects()
+        &[]
     }
 
     fn verify_client_cert(
@@ -72,62 +116,25 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let outcome = match VersionOne::parse(end_entity) {
-            Some(own) => own
-                .check(&self.trusted.roots, &self.algorithms, now)
-                .map(|()| ClientCertVerified::assertion())
-                .map_err(Error::InvalidCertificate),
-            None => self
-                .inner
-                .verify_client_cert(end_entity, intermediates, now)
-                .or_else(|why| match self.trusted.vouches_for(end_entity, &why) {
-                    true => Ok(ClientCertVerified::assertion()),
-                    false => Err(why),
-                }),
-        };
-        if outcome.is_err() {
-            let shown = Certificate::parse(end_entity);
-            let text = |rdns| name::rfc2253(rdns).unwrap_or_default();
-            let refused = shown.map(|c| Refused {
-                subject: text(c.subject),
-                issuer: text(c.issuer),
-            });
-            // Outside of such a scope nobody wants to know.
-            drop(REFUSED.try_with(|slot| slot.replace(refused)));
-        }
-        outcome
+        self.verify((end_entity, intermediates), Usage::Client, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
+    handshake_signatures!();
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
         &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(own) = VersionOne::parse(cert) else {
-            return self.inner.verify_tls12_signature(message, cert, dss);
-        };
-        if own.signed_handshake(message, dss, &self.algorithms) {
-            Ok(HandshakeSignatureValid::assertion())
-        } else {
-            Err(CertificateError::BadSignature.into())
-        }
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.verify((end_entity, intermediates), Usage::Server, now)?;
+        Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(own) = VersionOne::parse(cert) else {
-            return self.inner.verify_tls13_signature(message, cert, dss);
-        };
-        let key = SubjectPublicKeyInfoDer::from(own.fields.public_key);
-        verify_tls13_signature_with_raw_key(message, &key, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
-    }
+    handshake_signatures!();
 }

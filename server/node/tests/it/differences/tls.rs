@@ -7,9 +7,8 @@ use std::path::Path;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, HandshakeKind, StreamOwned};
 
-use crate::pki::{Authority, Signed, client_config_of};
+use crate::pki::{Authority, client_config_of};
 use crate::process::Server;
-use crate::raw_client::Client;
 
 /// A server that takes TLS on its only port, from clients of `authority`.
 fn secured(dir: &Path, authority: &Authority) -> Server {
@@ -47,28 +46,5 @@ fn no_tls_session_is_resumed() {
             let kind = stream.conn.handshake_kind();
             assert_eq!(kind, Some(HandshakeKind::Full), "{version:?}");
         }
-    }
-}
-
-#[test]
-fn a_certificate_of_version_one_is_signed_by_an_authority_that_is_trusted_itself() {
-    let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::new("authority");
-    let server = secured(dir.path(), &authority);
-    let below = authority.authority("below it");
-    for (own, is_taken) in [
-        (below.sign("alice", 2090), true),
-        (below.sign_version_one("alice", 2090), false),
-    ] {
-        let own = Signed {
-            certificate: format!("{}{}", own.certificate, below.pem),
-            ..own
-        };
-        let config = client_config_of(&authority, Some(&own), rustls::ALL_VERSIONS);
-        let socket = TcpStream::connect(&server.client).unwrap();
-        let tls = ClientConnection::new(config, name()).unwrap();
-        let stream = StreamOwned::new(tls, socket.try_clone().unwrap());
-        let client = Client::open(socket, Box::new(stream), None);
-        assert_eq!(client.is_ok(), is_taken);
     }
 }

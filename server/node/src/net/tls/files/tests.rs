@@ -3,7 +3,7 @@ use std::time::Duration;
 use p12_keystore::KeyStoreEntry;
 
 use super::*;
-use crate::config::{ClientAuth, ClientHosts, Offered, ServerNames, TlsVersion};
+use crate::config::{ClientAuth, ClientHosts, Offered, TlsVersion};
 use crate::net::tls::Contexts;
 
 /// Stores as keytool and OpenSSL write them; `make.sh` beside them says how.
@@ -26,6 +26,7 @@ fn store(family: &'static str, name: &str) -> StoreFile {
 
 fn settings(key_store: StoreFile, trust_store: StoreFile) -> TlsSettings {
     TlsSettings {
+        revocations: None,
         secure_client: None,
         port_unification: true,
         key_store,
@@ -39,7 +40,7 @@ fn settings(key_store: StoreFile, trust_store: StoreFile) -> TlsSettings {
         },
         reload: false,
         detection_timeout: Duration::ZERO,
-        dials: Some(ServerNames::Checked),
+        dials: true,
     }
 }
 
