@@ -180,6 +180,8 @@ impl Peer {
         local.role_no += 1;
         local.ballot.standing_back = None;
         local.ballot.vote = outcome.vote;
+        // A designation is valid only with the vote that was set together with it.
+        local.ballot.designated = None;
         local.ballot.round = outcome.round;
         let leader = Some(outcome.leader);
         if outcome.leader == local.cfg.sid {

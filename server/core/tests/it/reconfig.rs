@@ -386,6 +386,30 @@ fn a_proposed_config_is_found_in_the_log_when_no_file_has_it() {
 }
 
 #[test]
+fn a_reconfiguration_that_designates_a_leader_ends_a_pending_epoch_change() {
+    let mut c = three();
+    let (admin, _) = c.connect(3, None);
+    c.pause(1);
+    c.pause(2);
+    c.send(
+        3,
+        admin,
+        1,
+        change(Some("server.3=c:2889:3888;2181"), None, -1),
+    );
+    c.transfer(3, Some(3));
+    let before = c.trace.len();
+    for sid in [1, 2] {
+        c.resume(sid, |_| ());
+    }
+    c.run(3000);
+    let trace = c.trace[before..].join("\n");
+    assert!(!trace.contains("3 is Leading"), "{trace}");
+    assert!(matches!(c.leader(), Some(1 | 2)), "{trace}");
+    assert!(c.status(3).serving, "{trace}");
+}
+
+#[test]
 fn a_truncated_reconfiguration_is_no_longer_proposed() {
     let mut c = three();
     let (admin, _) = c.connect(3, None);

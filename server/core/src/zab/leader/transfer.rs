@@ -134,7 +134,8 @@ impl Leading {
         let (Some(transfer), Stage::Broadcast(b)) = (&mut self.transfer, &self.stage) else {
             return Ok(());
         };
-        if transfer.progress != Progress::Finishing {
+        // A reconfiguration that deposed this leader has designated a successor already.
+        if transfer.progress != Progress::Finishing || b.deposed_until().is_some() {
             return Ok(());
         }
         let (to, me) = (transfer.to, self.me);
