@@ -44,7 +44,9 @@ impl World {
             &[u8::from(left_behind)],
             || format!("left behind: {left_behind}"),
         );
-        if left_behind {
+        if left_behind && self.scenario_dice.percent(35) {
+            self.brief_outage(sid, leader, &sids);
+        } else if left_behind {
             self.left_behind(sid, &sids);
         } else {
             self.one_way_link(sid, leader);
@@ -77,6 +79,32 @@ impl World {
         }
         self.cx.q.after(lag, Event::Partition { ways, us });
         self.cx.q.after(goes, Event::LeaderGoes { dies });
+    }
+
+    /// A server's network fails so briefly that its leases stay valid. Its clients see resets that it does not see, move
+    /// at once, and check what became of their writes. The leader goes just when the server returns.
+    fn brief_outage(&mut self, sid: u8, leader: u8, sids: &[u8]) {
+        let dice = &mut self.scenario_dice;
+        let away = dice.between(40_000, 160_000);
+        let lag = dice.between(2_000, away / 3);
+        let late_us = away + dice.between(200_000, 600_000);
+        let dies = dice.percent(30);
+        self.partition(between(&[sid], sids), away);
+        let cx = &mut self.cx;
+        cx.net
+            .reset_between(&mut cx.q, Host::Server(sid), Host::Server(leader), lag);
+        cx.q.after(lag, Event::Look { at: sid });
+        cx.q.after(lag + 1, Event::ResetClients { at: sid, late_us });
+        cx.q.after(late_us + LOOK_US, Event::LookedEnough);
+        cx.q.after(away - 5_000, Event::LeaderGoes { dies });
+    }
+
+    pub(crate) fn reset_clients(&mut self, at: u8, late_us: Us) {
+        let cx = &mut self.cx;
+        for id in self.clients.keys() {
+            cx.net
+                .reset_between(&mut cx.q, Host::Client(*id), Host::Server(at), late_us);
+        }
     }
 
     /// A server does not hear its leader any more, which carries out what the server's clients ask

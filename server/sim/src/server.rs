@@ -390,6 +390,7 @@ impl Server {
             | Event::Cut { .. }
             | Event::Partition { .. }
             | Event::Look { .. }
+            | Event::ResetClients { .. }
             | Event::LookedEnough
             | Event::LeaderGoes { .. }
             | Event::Heal { .. }

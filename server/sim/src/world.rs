@@ -124,6 +124,8 @@ pub(crate) enum Event {
     Partition { ways: Vec<(Host, Host)>, us: Us },
     /// The clients of a server only look from here on.
     Look { at: u8 },
+    /// The clients of a server see their connections reset. The server notices `late_us` later.
+    ResetClients { at: u8, late_us: Us },
     /// They do anything again.
     LookedEnough,
     /// Whoever leads dies, or transfers the leadership.
@@ -522,6 +524,10 @@ impl World {
                 if self.cx.faults {
                     self.partition(ways, us);
                 }
+                Ok(())
+            }
+            Event::ResetClients { at, late_us } => {
+                self.reset_clients(at, late_us);
                 Ok(())
             }
             Event::Look { at } => {

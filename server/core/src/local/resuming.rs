@@ -25,8 +25,9 @@ impl Local {
     /// Records a reconnect of a session, which makes its older connection here stale.
     pub(crate) fn record_move(&mut self, session: SessionId, id: MoveId) {
         self.moves.record(session, id);
-        // That bug learns of moves only while it serves.
-        if self.serving || !self.cfg.bugs.moves_guessed_from_time() {
+        // These bugs learn of moves only while the server serves.
+        let bugs = self.cfg.bugs;
+        if self.serving || !(bugs.moves_guessed_from_time() || bugs.nobody_moved()) {
             self.clients.session_moved(session, id);
         }
     }
