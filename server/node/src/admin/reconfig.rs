@@ -224,7 +224,7 @@ mod tests {
             (r#"{"leaving": ["1"]}"#, "invalid type"),
             (r#"{"leaving": [-999]}"#, "-999"),
             (r#"{"leaving": [-1]}"#, "-1"),
-            (r#"{"joining": ["server.511=a:1:2;3"]}"#, "511"),
+            (r#"{"joining": ["server.-1=a:1:2;3"]}"#, "-1"),
             (r#"{"leaving": [1], "fromVersion": "-1"}"#, "-1"),
             (r#"{"leaving": [1], "fromVersion": "x"}"#, "hexadecimal"),
             (r#"{"joining": ["server.1=a:1:2"]}"#, "client port"),

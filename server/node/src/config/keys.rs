@@ -133,7 +133,8 @@ mod tests {
         assert_eq!(support("dataDir"), Some(Support::Obeyed));
         assert_eq!(support("server.3"), Some(Support::Obeyed));
         assert_eq!(support("authProvider.sasl"), Some(Support::Obeyed));
-        assert!(matches!(support("ssl.crl"), Some(Support::Guarded(_))));
+        assert_eq!(support("ssl.crl"), Some(Support::Obeyed));
+        assert!(matches!(support("ssl.ocsp"), Some(Support::Guarded(_))));
         assert_eq!(support("fooBar"), None);
         assert_eq!(support("serverish"), None);
     }

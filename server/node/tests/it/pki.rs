@@ -121,8 +121,13 @@ fn header(der: &[u8]) -> (usize, usize) {
 }
 
 fn element(tag: u8, content: &[u8]) -> Vec<u8> {
-    let len = u16::try_from(content.len()).unwrap().to_be_bytes();
-    [&[tag, 0x82, len[0], len[1]], content].concat()
+    // DER requires the shortest form of a length.
+    let header = match u16::try_from(content.len()).unwrap().to_be_bytes() {
+        [0, low @ ..0x80] => vec![tag, low],
+        [0, low] => vec![tag, 0x81, low],
+        [high, low] => vec![tag, 0x82, high, low],
+    };
+    [&header, content].concat()
 }
 
 fn sequence(parts: &[&[u8]]) -> Vec<u8> {
