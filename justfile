@@ -3,38 +3,68 @@
 set shell := ["bash", "-euo", "pipefail", "-c"]
 
 target := env("CARGO_TARGET_DIR", justfile_directory() / "target")
-static_target := "x86_64-unknown-linux-gnu"
-static_flags := "-C target-feature=+crt-static"
+cache := env("QUORATE_CACHE", home_directory() / ".cache/quorate")
+host := arch() + if os() == "macos" { "-apple-darwin" } else { "-unknown-linux-gnu" }
+debug := target / host / "debug"
+release := target / host / "release"
+static := "--config .cargo/static.toml --target " + host
 
-# The static binaries that people get. They take minutes longer to build than those of the tests.
-dist := target / static_target / "dist"
+# The binaries of the demo and of the quick tests.
+export QUORATE_BIN := debug / "quorate"
+export QUORATE_OPERATOR_BIN := debug / "quorate-operator"
+export QUORATE_PLUGIN_BIN := debug / "kubectl-quorate"
+e2e := debug / "quorate-e2e"
+xtask := debug / "xtask"
 
-# The static binaries of the tests.
-export QUORATE_BIN := target / static_target / "release" / "quorate"
-export QUORATE_OPERATOR_BIN := target / static_target / "release" / "quorate-operator"
-export QUORATE_PLUGIN_BIN := target / "debug" / "kubectl-quorate"
-e2e := target / "debug" / "quorate-e2e"
+# Selects the optimized binaries, for tests that measure or load the servers.
+optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
 
 # The backtrace of a returned error shows the test runner only, and pushes the message out of sight.
 export RUST_LIB_BACKTRACE := "0"
 
-# Cargo compiles dependencies anew for each selection of packages, and again for tests. These two always select the
-# whole workspace and a test, so that all jobs share one build.
-test := "cargo test --workspace --no-fail-fast"
-build := "cargo build --workspace --test monitoring"
+# Cargo compiles dependencies again for each selection of packages, and again for tests. These always select the whole
+# workspace and a test, so that the demo and all tests share one build.
+build := "cargo build --workspace " + static + " --test monitoring"
+nextest := "cargo nextest run --workspace " + static + " --no-tests fail"
+clippy := "cargo clippy --workspace --all-targets " + static
 
-# For a few of the operator's tests, optimizing takes longer than it saves.
-unoptimized := "--config profile.dev.package.quorate-operator.opt-level=0"
+# The interop tests that mount file systems, or create namespaces or control groups.
+root_tests := "test(/^faults::(disks|full_disk|histories|limits|overload)::/) | test(/^interop::mixed::mixed_/)"
+is_root := if os() != "linux" { "no" } else if `id -u` == "0" { "yes" } else { "no" }
+allowed_tests := if is_root == "yes" { "all()" } else { "not (" + root_tests + ")" }
 
 # List the jobs.
 default:
     @just --list
 
-# Check formatting, lints and generated files, without changing anything.
+# Run one server on this machine, on port 2181; `--servers 3` runs an ensemble.
+dev *args:
+    {{ build }} --bin quorate
+    {{ QUORATE_BIN }} dev {{ args }}
+
+# Print the settings that put the demo's programs on the PATH and select its cluster: eval "$(./run env)"
+env:
+    @echo 'export PATH="{{ debug }}:{{ cache }}/bin:$PATH"'
+    @for file in {{ cache }}/clusters/quorate/kubeconfig {{ cache }}/clusters/quorate.kind; do [ ! -f "$file" ] || echo "export KUBECONFIG='$file'"; done
+
+# Check formatting, lints, licences, scripts and workflows, without changing anything.
 check:
     cargo fmt --all --check
-    cargo clippy --workspace --all-targets -- -D warnings
-    cargo clippy --workspace --all-targets --features quorate-operator/failpoints -- -D warnings
+    {{ clippy }} -- -D warnings
+    {{ clippy }} --features quorate-operator/failpoints -- -D warnings
+    cargo deny --log-level error check licenses sources bans
+    shellcheck run .ci/run deploy/debian/p* xtask/tests/release/*.sh
+    actionlint .github/workflows/*.yml
+
+# Check the dependencies against the RustSec advisories, which it downloads.
+audit:
+    cargo deny check advisories
+
+# Check that the workspace compiles for another platform. zig is the C compiler.
+cross triple="aarch64-apple-darwin":
+    CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
+        ZIG_TARGET={{ replace(replace(triple, "apple-darwin", "macos"), "unknown-", "") }} \
+        cargo check --workspace --all-targets --target {{ triple }}
 
 # Fix formatting and generated files.
 fix:
@@ -43,14 +73,14 @@ fix:
 
 # Run the unit tests and the tests of each crate; FILTER selects.
 unit filter="":
-    {{ test }} --lib --bins --test it --test pinned {{ filter }}
-    {{ test }} --doc {{ filter }}
+    {{ nextest }} --lib --bins --test it --test pinned {{ filter }}
+    cargo test --workspace {{ static }} --doc {{ filter }}
 
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":
     manifest="$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)"; \
     cargo test --tests --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" \
-        {{ if filter == "" { "" } else { unoptimized } }} {{ filter }}
+        {{ if filter == "" { "" } else { "--profile edit" } }} {{ filter }}
 
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
 sim seeds="1000":
@@ -66,7 +96,7 @@ search runs="10000" *args:
 
 # Run the random tests of the operator's planner on a simulated cluster.
 planner runs="100000":
-    QUORATE_PLANNER_RUNS={{ runs }} {{ test }} --lib plan::random_tests
+    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib plan::random_tests
 
 alias walks := planner
 
@@ -75,110 +105,129 @@ replay seed *args:
     cargo build --profile sim -p zk-sim
     {{ target }}/sim/quorate-sim --seed {{ seed }} --trace {{ args }}
 
-# Build the static binaries that the tests use.
+# Build the optimized static binaries, for the full tests.
 binaries:
-    RUSTFLAGS="{{ static_flags }}" cargo build --release --target {{ static_target }} \
-        -p quorate-server -p quorate-operator
-
-_dist *packages:
-    RUSTFLAGS="{{ static_flags }}" cargo build --profile dist --target {{ static_target }} {{ packages }}
+    cargo build --release {{ static }} -p quorate-server -p quorate-operator
 
 # Build the operator with failpoints.
 failpoints: && binaries
-    RUSTFLAGS="{{ static_flags }}" cargo build --release --target {{ static_target }} \
-        -p quorate-server -p quorate-operator --features quorate-operator/failpoints
-    cp {{ QUORATE_OPERATOR_BIN }} {{ QUORATE_OPERATOR_BIN }}-failpoints
+    cargo build --release {{ static }} -p quorate-server -p quorate-operator --features quorate-operator/failpoints
+    cp {{ release }}/quorate-operator {{ release }}/quorate-operator-failpoints
 
-# Build quorate-e2e, the tool for tests with clusters, clients and faults.
-harness:
-    {{ build }} --bin quorate-e2e --bin quorate-e2e-client
+# Build server, operator, plugin and quorate-e2e, as the demo and the quick tests use them.
+build:
+    {{ build }} --bin quorate --bin quorate-operator --bin kubectl-quorate --bin quorate-e2e --bin quorate-e2e-client
 
-# Run quorate-e2e with the current binaries: just lab transfers --alone
-lab *args: binaries harness plugin
-    {{ e2e }} {{ args }}
+alias harness := build
+alias plugin := build
 
-# Build the plugin of kubectl; put it on your PATH.
-plugin:
-    {{ build }} --bin kubectl-quorate
+_xtask:
+    {{ build }} --bin xtask
+
+_programs:
+    {{ build }} --bins
+
+# Run quorate-e2e with the optimized binaries: just lab transfers --alone
+lab *args: binaries build
+    {{ optimized }} {{ e2e }} {{ args }}
 
 # Build the plugin as a static binary with its checksum, for machines without Rust.
-plugin-binary: (_dist "-p kubectl-quorate") harness
-    {{ e2e }} image binaries --out {{ target }}/binaries {{ dist }}/kubectl-quorate
+plugin-binary: _xtask
+    {{ xtask }} plugin --out {{ target }}/binaries
 
-# Test with real clients, Apache's servers and faults, on loopback.
-interop filter="": binaries
-    {{ test }} --test interop -- --nocapture --test-threads 4 {{ filter }}
+# Test with real clients, Apache's servers and faults, on loopback; FILTER selects.
+interop filter="": binaries (_as-root "interop tests with mounts and namespaces" "true")
+    {{ optimized }} {{ nextest }} --test interop --profile interop -E '{{ allowed_tests }}' {{ filter }}
+
+# Run the interop tests of the quick tier.
+interop-quick filter="": build (_as-root "interop tests with mounts and namespaces" "true")
+    {{ nextest }} --test interop --profile quick -E '{{ allowed_tests }}' {{ filter }}
+
+# Runs COMMAND as root. Otherwise reports the tests as skipped, which is a failure in CI.
+_as-root tests command:
+    @if [ {{ is_root }} = yes ]; then {{ command }}; else echo "SKIPPED: {{ tests }} need root on Linux" >&2; [ -z "${CI:-}" ]; fi
 
 # Fuzz each decoder (or only TARGETS) for SECONDS each.
 fuzz seconds="600" *targets="":
     server/fuzz/fuzz.sh {{ seconds }} {{ targets }}
 
 # Generate the CRD, its reference, and the values schema of the chart quorate-ensemble.
-crds:
-    cargo run -q -p quorate-operator -- crd > crds/zkensembles.quorate.dev.yaml
+crds: build
+    {{ QUORATE_OPERATOR_BIN }} crd > crds/zkensembles.quorate.dev.yaml
     cp crds/zkensembles.quorate.dev.yaml charts/quorate-operator/files/
-    cargo run -q -p quorate-operator -- chart-schema > charts/quorate-ensemble/values.schema.json
-    cargo run -q -p quorate-operator -- api-reference > docs/api.md
+    {{ QUORATE_OPERATOR_BIN }} chart-schema > charts/quorate-ensemble/values.schema.json
+    {{ QUORATE_OPERATOR_BIN }} api-reference > docs/api.md
 
-# Build the images of server and operator as archives; `--push REGISTRY` pushes them.
-images *args: (_dist "-p quorate-server -p quorate-operator") harness
-    QUORATE_BIN={{ dist }}/quorate QUORATE_OPERATOR_BIN={{ dist }}/quorate-operator \
-        {{ e2e }} image release --out {{ target }}/images {{ args }}
+# Build the images for this machine's architecture as archives; `--push REGISTRY` pushes them.
+images *args: _xtask
+    {{ xtask }} images --out {{ target }}/images {{ args }}
 
-# Write the committed bills of materials of the images; needed after each change of dependencies.
-sbom: harness
-    {{ e2e }} image sbom
+# Build, push and sign a release for amd64 and arm64: just release --registry REGISTRY
+release *args: _xtask
+    {{ xtask }} release --out {{ target }}/downloads {{ args }}
+
+# Push a release to a registry on loopback, verify it, and install it on a cluster, under qemu and as a Debian package.
+release-test: _programs (_as-root "the tests of a release" (nextest + " --test release --no-capture"))
+
+# Write the committed bills of materials; needed after each change of dependencies.
+sbom: _xtask
+    {{ xtask }} sbom
 
 # Write the committed renders of the chart: the rules for Prometheus, and the golden files of `monitoring`.
-rendered: harness
+rendered: build
     {{ e2e }} monitoring write
 
 # Test the chart, its alerts and dashboards with Helm and promtool; FILTER selects.
 monitoring filter="":
-    {{ test }} --test monitoring {{ filter }}
+    {{ nextest }} --test monitoring {{ filter }}
 
 # Build the book of docs/ as HTML.
-book: harness
-    {{ e2e }} book --out {{ target }}/book
+book: _xtask
+    {{ xtask }} book --out {{ target }}/book
 
 # Check the book, its links and commands, and the terms in all texts for users.
-docs filter="": binaries plugin
-    {{ test }} --test docs {{ filter }}
+docs filter="": _programs
+    {{ nextest }} --test docs {{ filter }}
 
 # Take the screenshots of the page for docs/images.
-pictures: binaries harness
+pictures: build
     {{ e2e }} pictures
 
 # Run the demo on a cluster: install, create an ensemble, write, read. Set KUBECONFIG to use your own cluster.
-demo: binaries harness
+demo: build
     {{ e2e }} demo up
 
 # Remove the demo.
-demo-down: harness
+demo-down: build
     {{ e2e }} demo down
 
-# Run the end-to-end tests, on their own cluster or on KUBECONFIG's.
-e2e: binaries harness plugin
-    {{ e2e }} kube-test
+# Run the checks on a cluster, their own or KUBECONFIG's; `--list` lists them, and their names select.
+e2e *args: binaries build (_checks optimized args)
 
-# Run the long end-to-end tests on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
-e2e-long clusters="3" only="": failpoints harness plugin
-    QUORATE_OPERATOR_BIN={{ QUORATE_OPERATOR_BIN }}-failpoints {{ e2e }} kube-test --long --clusters {{ clusters }} --only {{ quote(only) }}
+# Run the checks on a cluster of the quick tier.
+e2e-quick *args: build (_checks "" ("--quick " + args))
+
+_checks binaries args:
+    @if [ {{ is_root }} = yes ] || [ -n "${KUBECONFIG:-}" ] || [[ "{{ args }}" = *--list* ]]; then \
+        {{ binaries }} {{ e2e }} kube-test --junit {{ target }}/cluster-junit.xml {{ args }}; \
+    else just _as-root "without KUBECONFIG, the checks on a cluster" false; fi
+
+# Run the long checks on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
+e2e-long clusters="3" only="": failpoints build
+    {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
-bench *args: (_dist "-p quorate-server")
-    {{ build }} --bin quorate-e2e --config .cargo/bench.toml
-    QUORATE_BIN={{ dist }}/quorate {{ e2e }} bench {{ args }}
+bench *args:
+    cargo build --profile dist {{ static }} -p quorate-server
+    {{ build }} --bin quorate-bench --config .cargo/bench.toml
+    QUORATE_BIN={{ target }}/{{ host }}/dist/quorate {{ debug }}/quorate-bench {{ args }}
 
 # `--kinds quorate` compares with the recorded results of Apache's servers.
 # Run the test suites of clients, and programs that use ZooKeeper, with Apache's servers and Quorate, in about an hour.
-suites *args: binaries harness
-    {{ e2e }} suites {{ args }}
+suites *args: (lab "suites" args)
 
 # Kill servers with SIGKILL in a loop: 200 times a single server, 100 times one of three.
-killloop: binaries harness
-    {{ e2e }} killloop --servers 1 --kills 200
-    {{ e2e }} killloop --servers 3 --kills 100
+killloop: (lab "killloop --servers 1 --kills 200") (lab "killloop --servers 3 --kills 100")
 
 # Run the mutation tests of gamma.toml, and fail if a mutant survives: just mutants --re local/history
 mutants *args:
@@ -191,21 +240,26 @@ mutants *args:
 # Compare the answers of Apache and Quorate: scenarios, then at least a million random requests.
 twin *args="--requests 1000000": binaries
     cargo build --release -p quorate-e2e --bins
-    {{ target }}/release/quorate-e2e twin --scenarios
-    {{ target }}/release/quorate-e2e twin {{ args }}
+    {{ optimized }} {{ target }}/release/quorate-e2e twin --scenarios
+    {{ optimized }} {{ target }}/release/quorate-e2e twin {{ args }}
 
-# Run all tests that CI runs.
-test: _units-beside-binaries docs _interop-beside-offline-checks e2e
+# Run the quick tier, as CI does: lints, unit tests, a short simulation, and a part of the interop and cluster tests.
+test: _tests unit monitoring docs _interop-beside-lints e2e-quick
 
-[parallel]
-_units-beside-binaries: _units (_when-idle "binaries")
-
-_units: unit monitoring
+_tests:
+    {{ build }} --tests --bins
 
 [parallel]
-_interop-beside-offline-checks: interop (_when-idle "_offline-checks")
+_interop-beside-lints: interop-quick (_when-idle "check _short-simulation")
 
-_offline-checks: sim planner check
+_short-simulation:
+    {{ debug }}/quorate-sim run --seeds 300
+
+# Run the full tier, for nightly runs and releases: the quick tier, and all other tests that end within minutes each.
+test-full: _tests unit monitoring docs check binaries _interop-beside-simulations e2e cross release-test
+
+[parallel]
+_interop-beside-simulations: interop (_when-idle "sim planner")
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
 _when-idle job:

@@ -21,7 +21,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     target="$(rustc --print host-tuple)" \
     && RUSTFLAGS="-C target-feature=+crt-static" \
-       cargo build --profile dist --locked --target "$target" -p quorate-server -p quorate-operator \
+       cargo build --profile dist --locked --target "$target" -p quorate-server -p quorate-operator -p kubectl-quorate \
     && mkdir /out \
     && cp "target/$target/dist/quorate" "target/$target/dist/quorate-operator" /out/
 

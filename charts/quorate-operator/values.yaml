@@ -1,4 +1,7 @@
 # Image of the operator. An empty tag means the chart's appVersion. If a digest (sha256:…) is set, the tag is ignored.
+#
+# The repositories below quorate.dev are placeholders, and are never pulled from. The chart of a release replaces them by
+# the images of that release. With the chart of a checkout, set both repositories, or import the images on the nodes.
 image:
   repository: quorate.dev/quorate-operator
   tag: ""
@@ -104,8 +107,8 @@ monitoring:
   rules:
     enabled: false
     labels: {}
-    # URL of the runbooks (docs/runbooks): each alert links to URL/NAME.md.
-    runbookBaseUrl: https://quorate.dev/docs/runbooks
+    # URL of your copy of docs/runbooks: each alert links to URL/NAME.md. If empty, it names the file in the repository.
+    runbookBaseUrl: ""
     # Alerts to turn off, by name, e.g. ZkZoneToleranceLost if there is only one zone.
     disabled: []
     # Thresholds of the alerts. A condition must hold for the time in `for`. Write durations like 30s, 5m or 1h.

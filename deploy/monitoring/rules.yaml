@@ -7,7 +7,7 @@ groups:
     annotations:
       description: It lacks the writes of the last {{ $value | humanizeDuration }}.
         The condition BackupHealthy says why.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupLate.md
+      runbook_url: docs/runbooks/ZkBackupLate.md
       summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} is late.
     expr: |
       time() - max by (namespace, ensemble) (zke_backup_archived_at_seconds) > 1800
@@ -18,7 +18,7 @@ groups:
     annotations:
       description: It lacks the writes of the last {{ $value | humanizeDuration }}.
         The condition BackupHealthy says why.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupLate.md
+      runbook_url: docs/runbooks/ZkBackupLate.md
       summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} has stopped.
     expr: |
       time() - max by (namespace, ensemble) (zke_backup_archived_at_seconds) > 14400
@@ -28,7 +28,7 @@ groups:
   - alert: ZkBackupFailing
     annotations:
       description: The condition BackupHealthy says why.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupFailing.md
+      runbook_url: docs/runbooks/ZkBackupFailing.md
       summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} fails.
     expr: |
       max by (namespace, ensemble) (zke_condition{type="BackupHealthy", status="False"}) == 1
@@ -39,7 +39,7 @@ groups:
     annotations:
       description: It was last read back and compared {{ $value | humanizeDuration
         }} ago.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkBackupUnproven.md
+      runbook_url: docs/runbooks/ZkBackupUnproven.md
       summary: The backup of {{ $labels.namespace }}/{{ $labels.ensemble }} is not
         known to be restorable.
     expr: |
@@ -54,7 +54,7 @@ groups:
       description: '{{ $value | humanizePercentage }} of its lifetime is left. {{-
         with $labels.pod }} {{ . }} uses it on the {{ $labels.listener }} port.{{
         end }}'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+      runbook_url: docs/runbooks/ZkCertificateExpiring.md
       summary: A certificate of {{ $labels.namespace }}/{{ $labels.ensemble }} has
         not been renewed.
     expr: |
@@ -75,7 +75,7 @@ groups:
       description: '{{ $value | humanizePercentage }} of its lifetime is left. After
         that, connections are refused. {{- with $labels.pod }} {{ . }} uses it on
         the {{ $labels.listener }} port.{{ end }}'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+      runbook_url: docs/runbooks/ZkCertificateExpiring.md
       summary: A certificate of {{ $labels.namespace }}/{{ $labels.ensemble }} is
         about to expire.
     expr: |
@@ -99,7 +99,7 @@ groups:
   - alert: ZkElectionChurn
     annotations:
       description: 'Unplanned elections in 15m: {{ $value | printf "%.0f" }}.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkElectionChurn.md
+      runbook_url: docs/runbooks/ZkElectionChurn.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} keeps losing
         its leader.
     expr: |
@@ -117,7 +117,7 @@ groups:
   - alert: ZkElectionChurn
     annotations:
       description: 'Unplanned elections in 15m: {{ $value | printf "%.0f" }}.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkElectionChurn.md
+      runbook_url: docs/runbooks/ZkElectionChurn.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} keeps losing
         its leader.
     expr: |
@@ -136,7 +136,7 @@ groups:
     annotations:
       description: An election in the last hour took {{ $value | humanizeDuration
         }}. No writes were possible during that time.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkElectionSlow.md
+      runbook_url: docs/runbooks/ZkElectionSlow.md
       summary: Elections of {{ $labels.namespace }}/{{ $labels.ensemble }} are slow.
     expr: |
       min by (namespace, ensemble) (
@@ -163,7 +163,7 @@ groups:
     annotations:
       description: 'Failed leadership transfers in 1h: {{ $value | printf "%.0f" }}.
         If the leader is stopped, clients wait for an election.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkHandOverFailed.md
+      runbook_url: docs/runbooks/ZkHandOverFailed.md
       summary: The leader of {{ $labels.namespace }}/{{ $labels.ensemble }} could
         not transfer its leadership.
     expr: |
@@ -177,7 +177,7 @@ groups:
       description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} uses {{ $value | humanizePercentage }} of its limit of requests in progress.
         At the limit it stops reading from clients.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkOutstandingRequestsHigh.md
+      runbook_url: docs/runbooks/ZkOutstandingRequestsHigh.md
       summary: '{{ $labels.pod }} has too many requests in progress.'
     expr: |
       max by (namespace, ensemble, pod) (outstanding_requests)
@@ -190,7 +190,7 @@ groups:
     annotations:
       description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} has refused {{ $value | printf "%.0f" }} connections in five minutes.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkConnectionsRejected.md
+      runbook_url: docs/runbooks/ZkConnectionsRejected.md
       summary: '{{ $labels.pod }} refuses connections.'
     expr: |
       sum by (namespace, ensemble, pod) (increase(connection_rejected{ensemble!=""}[5m]))
@@ -206,7 +206,7 @@ groups:
       description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} has reached the limit {{ $labels.limit }} {{ $value | printf "%.0f" }}
         times in five minutes: clients wait or are refused.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkLimitReached.md
+      runbook_url: docs/runbooks/ZkLimitReached.md
       summary: '{{ $labels.pod }} has reached its limit {{ $labels.limit }}.'
     expr: |
       sum by (namespace, ensemble, pod, limit) (increase(zk_limit_reached_total{limit!~"connections.*"}[5m]))
@@ -219,7 +219,7 @@ groups:
       description: '{{ $value | humanizePercentage }} of the sessions have expired
         in five minutes, and their ephemeral nodes are gone: locks and memberships
         of clients are lost.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkSessionExpiryBurst.md
+      runbook_url: docs/runbooks/ZkSessionExpiryBurst.md
       summary: Many sessions of {{ $labels.namespace }}/{{ $labels.ensemble }} have
         expired.
     expr: |
@@ -257,7 +257,7 @@ groups:
       description: Voter {{ $labels.member }}{{- with $labels.pod }} ({{ . }}){{ end
         }} has been {{ $value | humanizeDuration }} behind the leader for half of
         the last 5m.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+      runbook_url: docs/runbooks/ZkVoterSyncLag.md
       summary: Voter {{ $labels.member }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} lags behind the leader.
     expr: |
@@ -284,7 +284,7 @@ groups:
       description: Voter {{ $labels.member }}{{- with $labels.pod }} ({{ . }}){{ end
         }} has been {{ $value | humanizeDuration }} behind the leader for half of
         the last 5m.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+      runbook_url: docs/runbooks/ZkVoterSyncLag.md
       summary: Voter {{ $labels.member }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} lags behind the leader.
     expr: |
@@ -298,7 +298,7 @@ groups:
       description: 'Observer {{ $labels.member }}{{- with $labels.pod }} ({{ . }}){{
         end }} has been {{ $value | humanizeDuration }} behind the leader for half
         of the last 5m: its clients read old data.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+      runbook_url: docs/runbooks/ZkObserverSyncLag.md
       summary: Observer {{ $labels.member }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} lags behind the leader.
     expr: |
@@ -325,7 +325,7 @@ groups:
       description: 'The best observer of zone {{ $labels.zone }} has been {{ $value
         | humanizeDuration }} behind the leader for half of the last 5m: clients of
         that zone read old data.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+      runbook_url: docs/runbooks/ZkObserverSyncLag.md
       summary: All observers of {{ $labels.namespace }}/{{ $labels.ensemble }} in
         a zone lag behind the leader.
     expr: |
@@ -342,7 +342,7 @@ groups:
     annotations:
       description: A pod has not become ready for more than ten minutes. The operator
         restarts nothing else until it is ready or the spec is reverted.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeRolloutStalled.md
+      runbook_url: docs/runbooks/ZkeRolloutStalled.md
       summary: The operator cannot finish its changes of {{ $labels.namespace }}/{{
         $labels.ensemble }}.
     expr: |
@@ -356,7 +356,7 @@ groups:
     annotations:
       description: The condition Degraded is True with the reason {{ $labels.reason
         }}; its message says what to do.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeDegraded.md
+      runbook_url: docs/runbooks/ZkeDegraded.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is degraded.
     expr: |
       max by (namespace, ensemble, reason) (
@@ -369,7 +369,7 @@ groups:
     annotations:
       description: spec.suspend has been set for more than 24h. The operator repairs
         and renews nothing.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeSuspendedTooLong.md
+      runbook_url: docs/runbooks/ZkeSuspendedTooLong.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is suspended.
     expr: |
       max by (namespace, ensemble) (last_over_time(zke_suspended[5m])) == 1
@@ -381,7 +381,7 @@ groups:
       description: The last successful reconcile of the ensemble was {{ $value | printf
         "%.0f" }} s ago. Its status is outdated, and nothing is repaired, changed
         or renewed.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeReconcileOverdue.md
+      runbook_url: docs/runbooks/ZkeReconcileOverdue.md
       summary: The operator does not finish reconciling {{ $labels.namespace }}/{{
         $labels.ensemble }}.
     expr: |
@@ -393,7 +393,7 @@ groups:
     annotations:
       description: No operator has held the Lease for 10m, or Prometheus scrapes none.
         Ensembles keep serving clients, but nothing is repaired, changed or renewed.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeOperatorAbsent.md
+      runbook_url: docs/runbooks/ZkeOperatorAbsent.md
       summary: No Quorate operator is active.
     expr: |
       absent(quorate_operator_leading == 1)
@@ -404,7 +404,7 @@ groups:
     annotations:
       description: '{{ $value | printf "%.0f" }} reconciles failed in ten minutes
         with errors of the kind {{ $labels.kind }}.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkeReconcileErrors.md
+      runbook_url: docs/runbooks/ZkeReconcileErrors.md
       summary: Reconciles of the Quorate operator in {{ $labels.namespace }} keep
         failing.
     expr: |
@@ -437,7 +437,7 @@ groups:
     annotations:
       description: '{{ $value }} servers answer, which is enough for a quorum, but
         none of them is the leader. No writes are possible.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkNoLeader.md
+      runbook_url: docs/runbooks/ZkNoLeader.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has no
         leader.
     expr: |
@@ -452,7 +452,7 @@ groups:
     annotations:
       description: '{{ $value }} voters are in sync with a leader, which is not a
         majority. No writes are possible.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumLost.md
+      runbook_url: docs/runbooks/ZkQuorumLost.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has no
         quorum.
     expr: |
@@ -473,7 +473,7 @@ groups:
     annotations:
       description: '{{ $value }} voters are in sync, the leader included, which is
         exactly a quorum. If one more fails, no writes are possible.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumAtRisk.md
+      runbook_url: docs/runbooks/ZkQuorumAtRisk.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} cannot
         lose another voter.
     expr: |
@@ -489,7 +489,7 @@ groups:
     annotations:
       description: '{{ $value }} servers are leaders in the same epoch, or servers
         of that many ensembles share one name. Clients may see different data.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkTwoLeaders.md
+      runbook_url: docs/runbooks/ZkTwoLeaders.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has two
         leaders, or is mixed with another one.
     expr: |
@@ -510,7 +510,7 @@ groups:
       description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} has applied transactions with a different result than the leader. Digests
         that differed: {{ $value }}.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkMemberDiverged.md
+      runbook_url: docs/runbooks/ZkMemberDiverged.md
       summary: The data of {{ $labels.pod }} differs from that of the other members.
     expr: |
       max by (namespace, ensemble, pod) (
@@ -526,7 +526,7 @@ groups:
       description: The disk of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} completes no write, or has made the server give up its role in the last
         ten minutes.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkDiskStalled.md
+      runbook_url: docs/runbooks/ZkDiskStalled.md
       summary: The disk of {{ $labels.pod }} is stalled or cannot keep up.
     expr: |
       max by (namespace, ensemble, pod) (zk_disk_wait_seconds) > 5
@@ -539,7 +539,7 @@ groups:
       description: 1% of the fsyncs of {{ $labels.pod }} of {{ $labels.namespace }}/{{
         $labels.ensemble }} take {{ $value | humanizeDuration }} or longer. Every
         write waits for the fsyncs of a quorum.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkFsyncSlow.md
+      runbook_url: docs/runbooks/ZkFsyncSlow.md
       summary: The disk of {{ $labels.pod }} is slow.
     expr: |
       histogram_quantile(0.99,
@@ -553,7 +553,7 @@ groups:
       description: 1% of the fsyncs of {{ $labels.pod }} of {{ $labels.namespace }}/{{
         $labels.ensemble }} take {{ $value | humanizeDuration }} or longer. Every
         write waits for the fsyncs of a quorum.
-      runbook_url: https://quorate.dev/docs/runbooks/ZkFsyncSlow.md
+      runbook_url: docs/runbooks/ZkFsyncSlow.md
       summary: The disk of {{ $labels.pod }} is slow.
     expr: |
       histogram_quantile(0.99,
@@ -567,7 +567,7 @@ groups:
       description: '{{ $value | humanizePercentage }} of the {{ $labels.dir }} disk
         of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble }} is
         free. A server whose disk is full stops.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkDiskWillFill.md
+      runbook_url: docs/runbooks/ZkDiskWillFill.md
       summary: The {{ $labels.dir }} disk of {{ $labels.pod }} will be full within
         four days.
     expr: |
@@ -582,7 +582,7 @@ groups:
       description: '{{ $value | humanizePercentage }} of the {{ $labels.dir }} disk
         of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble }} is
         free. A server whose disk is full stops.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkDiskWillFill.md
+      runbook_url: docs/runbooks/ZkDiskWillFill.md
       summary: The {{ $labels.dir }} disk of {{ $labels.pod }} is almost full.
     expr: |
       max by (namespace, ensemble, pod, dir) (zk_disk_free_bytes / zk_disk_size_bytes)
@@ -595,7 +595,7 @@ groups:
       description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} has logged {{ $value }} transactions since its last snapshot. Old logs
         cannot be removed, and its next start takes long.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkSnapshotStale.md
+      runbook_url: docs/runbooks/ZkSnapshotStale.md
       summary: '{{ $labels.pod }} writes no snapshots.'
     expr: |
       max by (namespace, ensemble, pod) (zk_snapshot_txns_since_last) > 400000
@@ -608,7 +608,7 @@ groups:
     annotations:
       description: '{{ $value }} observers are wanted in zone {{ $labels.zone }},
         and none is ready. The Service of the zone has no endpoints.'
-      runbook_url: https://quorate.dev/docs/runbooks/ZkObserverZoneEmpty.md
+      runbook_url: docs/runbooks/ZkObserverZoneEmpty.md
       summary: Zone {{ $labels.zone }} of {{ $labels.namespace }}/{{ $labels.ensemble
         }} has no observer.
     expr: |
@@ -621,7 +621,7 @@ groups:
     annotations:
       description: The voters are placed so that the loss of one zone would cost the
         quorum ({{ $labels.reason }}).
-      runbook_url: https://quorate.dev/docs/runbooks/ZkZoneToleranceLost.md
+      runbook_url: docs/runbooks/ZkZoneToleranceLost.md
       summary: The ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} would not
         survive the loss of a zone.
     expr: |

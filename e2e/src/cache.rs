@@ -2,6 +2,7 @@
 //! `QUORATE_CACHE` moves it.
 
 use std::env;
+use std::fs::{self, File};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
@@ -25,6 +26,19 @@ pub fn directory() -> Result<PathBuf> {
         );
     }
     Ok(path)
+}
+
+/// Waits for the lock of a cache entry, and holds it until the file is dropped. Each test is its own process, and
+/// several may need the same download.
+///
+/// # Errors
+/// When the lock file cannot be created.
+pub fn lock(name: &str) -> Result<File> {
+    let locks = directory()?.join("locks");
+    fs::create_dir_all(&locks).with_context(|| format!("cannot create {}", locks.display()))?;
+    let file = File::create(locks.join(name))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// The part of a digest that names what was built from the digested content.

@@ -29,6 +29,7 @@ mod credentials;
 pub mod dns;
 mod down;
 mod kernel;
+pub mod kind;
 mod kubelet;
 /// Names, addresses and paths.
 pub mod layout;
@@ -40,6 +41,7 @@ pub mod network;
 mod objects;
 /// Detached processes.
 pub mod processes;
+pub mod provisioner;
 /// Pods behind thin lines.
 pub mod slow;
 /// What is written down about a running cluster.
@@ -55,6 +57,7 @@ pub use layout::{Layout, Node};
 /// When the foreign cluster does not answer, a tool cannot be had or a part does not start.
 pub fn ensure(progress: &Progress, layout: &Layout) -> Result<PathBuf> {
     if let Some(kubeconfig) = foreign_kubeconfig(layout) {
+        tools::clients::install(progress)?;
         control_plane::is_ready(&tools::kubectl()?, &kubeconfig)
             .with_context(|| format!("KUBECONFIG is {}", kubeconfig.display()))?;
         progress.say("using the cluster that KUBECONFIG names");
@@ -130,17 +133,22 @@ pub fn kill_container(node: &Node, id: &str) -> Result<()> {
     containerd::kill(node, &Tools::locate()?.debian.ctr, id)
 }
 
-/// Returns the kubeconfig that `KUBECONFIG` names, unless it is the harness's own.
+/// Returns the kubeconfig that `KUBECONFIG` names, unless it is the harness's own, or else that of the demo's kind
+/// cluster.
 pub fn foreign_kubeconfig(layout: &Layout) -> Option<PathBuf> {
-    let path = PathBuf::from(env::var_os("KUBECONFIG").filter(|value| !value.is_empty())?);
-    (path != layout.kubeconfig()).then_some(path)
+    match env::var_os("KUBECONFIG").filter(|value| !value.is_empty()) {
+        Some(path) => Some(PathBuf::from(path)).filter(|path| *path != layout.kubeconfig()),
+        None => Some(kind::kubeconfig(layout)).filter(|path| path.is_file()),
+    }
 }
 
 fn require_root() -> Result<()> {
     if rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    bail!("a cluster of our own needs root; or set KUBECONFIG to one that is there")
+    bail!(
+        "a cluster of our own needs root; or set KUBECONFIG to an existing one, or install kind and Docker for the demo"
+    )
 }
 
 /// Keeps two processes from building and removing the same cluster at once.

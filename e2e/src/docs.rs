@@ -1,17 +1,13 @@
-//! The pages for people: `docs/` as a book, and the commands in it.
-//!
-//! A reader finds each page, each link leads somewhere, each command works, and the texts use the project's terms.
+//! The pages of `docs/`, and running the commands in them. The checks that need no cluster are in `xtask`.
 
 pub mod blocks;
-pub mod book;
-pub mod commands;
-pub mod links;
 pub mod place;
-pub mod sources;
-pub mod tables;
-pub mod terms;
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
 
 /// The directory of the pages, in this checkout.
 pub const DOCS: &str = "docs";
@@ -20,4 +16,26 @@ pub const DOCS: &str = "docs";
 pub fn root() -> PathBuf {
     let crate_root = Path::new(env!("CARGO_MANIFEST_DIR"));
     crate_root.parent().unwrap_or(crate_root).to_owned()
+}
+
+/// The paths of all pages below `directory`, relative to it.
+///
+/// # Errors
+/// When a directory cannot be read.
+pub fn pages(directory: &Path) -> Result<BTreeSet<PathBuf>> {
+    let mut found = BTreeSet::new();
+    let mut left = vec![directory.to_owned()];
+    while let Some(next) = left.pop() {
+        let entries =
+            fs::read_dir(&next).with_context(|| format!("cannot read {}", next.display()))?;
+        for entry in entries {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                left.push(entry.path());
+            } else if entry.path().extension().is_some_and(|e| e == "md") {
+                found.insert(entry.path().strip_prefix(directory)?.to_owned());
+            }
+        }
+    }
+    Ok(found)
 }

@@ -1,16 +1,15 @@
 //! Container images without Docker: one static binary on an empty base, written as an archive and
-//! given to the container runtimes of the nodes; and static binaries alone.
+//! given to the container runtimes of the nodes.
 
 /// The archive's layout.
 pub mod archive;
-/// Binaries for people who build nothing.
-pub mod binaries;
 /// Bringing an archive to the nodes.
 pub mod load;
-/// The images for a registry.
-pub mod release;
-/// Which crates are in a binary.
-pub mod sbom;
 
 pub use archive::{Image, write};
 pub use load::load;
+
+/// The committed software bill of materials of a binary. Its image has a copy in the root directory.
+pub fn sbom_file(binary: &str) -> std::path::PathBuf {
+    crate::docs::root().join(format!("deploy/sbom/{binary}.cdx.json"))
+}

@@ -4,7 +4,6 @@
 //! The binary of this crate is the hand tool around the same functions. Everything it brings up is
 //! written down in a state directory, so that any later process can take it down again.
 
-pub mod bench;
 pub mod browser;
 /// Where built tools and the state of clusters are kept.
 pub mod cache;
@@ -20,6 +19,7 @@ pub mod kill_loop;
 pub mod kube;
 pub mod lab;
 pub mod limits;
+pub mod linux;
 pub mod migrate;
 pub mod mixed;
 pub mod monitoring;

@@ -9,12 +9,11 @@ use clap::{Parser, Subcommand};
 use quorate_e2e::certificates;
 use quorate_e2e::cluster::{self, Layout, network};
 use quorate_e2e::disk_faults;
-use quorate_e2e::docs;
 use quorate_e2e::gray;
 use quorate_e2e::histories;
 use quorate_e2e::image::{self, Image};
 use quorate_e2e::kube;
-use quorate_e2e::kube::checks::{Choice, NAMESPACE};
+use quorate_e2e::kube::checks::Choice;
 use quorate_e2e::limits;
 use quorate_e2e::migrate;
 use quorate_e2e::mixed;
@@ -87,12 +86,6 @@ enum Job {
     Certificates(certificates::Plan),
     /// Take the screenshots for docs/images.
     Pictures(pictures::Arguments),
-    /// Build the book of docs/, and check its links.
-    Book {
-        /// Directory for the book: a new one, or that of an older book.
-        #[arg(long)]
-        out: PathBuf,
-    },
     /// Run the demo: a cluster, the operator, an ensemble, a write and a read.
     Demo {
         /// Name of the cluster.
@@ -106,21 +99,14 @@ enum Job {
         /// Name of the cluster.
         #[arg(long, default_value = CLUSTER)]
         name: String,
-        /// Namespace of the ensemble under test.
-        #[arg(long, default_value = NAMESPACE)]
-        namespace: String,
-        /// Run only checks whose name contains this text, or one of several texts between `|`.
-        #[arg(long, default_value = "")]
-        only: String,
-        /// Run the long checks instead of the short ones.
+        #[command(flatten)]
+        choice: Choice,
+        /// List the selected checks, and run none.
         #[arg(long)]
-        long: bool,
+        list: bool,
         /// Run the long checks on this many new clusters at once.
         #[arg(long, requires = "long", value_parser = clap::value_parser!(u8).range(1..=9))]
         clusters: Option<u8>,
-        /// Internal: the queue that the workers of --clusters share.
-        #[arg(long, hide = true, requires = "long")]
-        claims: Option<PathBuf>,
         /// Internal: this process already runs in the network of the cluster.
         #[arg(long, hide = true)]
         checks_only: bool,
@@ -144,6 +130,14 @@ enum ClusterJob {
         #[arg(last = true, required = true)]
         command: Vec<String>,
     },
+    /// Internal: the cluster's volume provisioner.
+    #[command(hide = true)]
+    ProvisionVolumes {
+        #[arg(long)]
+        kubeconfig: PathBuf,
+        #[arg(long)]
+        directory: PathBuf,
+    },
     /// Disconnect a node from the network.
     Isolate {
         /// Number of the node, from 1.
@@ -160,8 +154,6 @@ enum ClusterJob {
 enum DemoJob {
     /// Start the demo.
     Up,
-    /// Write and read through the client Service of the running demo.
-    Show,
     /// Remove the demo.
     Down,
 }
@@ -186,19 +178,6 @@ enum ImageJob {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Write static binaries for downloads, with checksums.
-    Binaries {
-        /// The directory to write to.
-        #[arg(long)]
-        out: PathBuf,
-        /// The binaries.
-        #[arg(required = true)]
-        binaries: Vec<PathBuf>,
-    },
-    /// Write the images of server and operator under the version of this checkout, and push them.
-    Release(image::release::Release),
-    /// Write the bills of materials of the images to deploy/sbom.
-    Sbom,
     /// Import an image archive on every node.
     Load {
         /// The archive.
@@ -227,24 +206,20 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
             progress.say("all tools are there");
         }
         Job::Cluster { name, job } => return run_cluster(&progress, &Layout::new(&name)?, job),
-        Job::Demo { name, job } => return run_demo(&progress, Layout::new(&name)?, &job),
+        Job::Demo { name, job } => run_demo(&progress, Layout::new(&name)?, &job)?,
         Job::KubeTest {
             name,
-            namespace,
-            only,
-            long,
+            choice,
+            list,
             clusters,
-            claims,
             checks_only,
         } => {
             let layout = Layout::new(&name)?;
-            let choice = Choice {
-                namespace,
-                only,
-                long,
-                claims,
-            };
-            return if checks_only {
+            choice.validate()?;
+            return if list {
+                choice.list();
+                Ok(ExitCode::SUCCESS)
+            } else if checks_only {
                 kube::checks::run_checks(&progress, &layout, &choice)
             } else if let Some(clusters) = clusters {
                 kube::checks::run_on_clusters(&progress, &layout, &choice, clusters)
@@ -255,15 +230,6 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::Image(job) => run_image(&progress, job)?,
         Job::Peers(job) => tool::run(&progress, job)?,
         Job::Monitoring(job) => monitoring::run(&progress, &job)?,
-        Job::Book { out } => {
-            let built = docs::book::build(&docs::root().join(docs::DOCS), &out)?;
-            println!(
-                "{} pages in {}, {} links lead somewhere",
-                built.pages,
-                out.display(),
-                built.links
-            );
-        }
         Job::Suites(plan) => suites::run(&progress, &plan)?,
         Job::Migrate(job) => migrate::run(&progress, &job)?,
         Job::Mixed(job) => mixed::run(&progress, &job)?,
@@ -300,17 +266,6 @@ fn run_image(progress: &Progress, job: ImageJob) -> Result<()> {
             };
             println!("sha256:{}", image::write(&image, &out)?);
         }
-        ImageJob::Binaries { out, binaries } => {
-            for name in image::binaries::write(&binaries, &out)? {
-                println!("{}", out.join(name).display());
-            }
-        }
-        ImageJob::Release(release) => {
-            for place in image::release::run(&release)? {
-                println!("{place}");
-            }
-        }
-        ImageJob::Sbom => image::sbom::write_all()?,
         ImageJob::Load { archive, cluster } => {
             image::load(progress, &Layout::new(&cluster)?, &archive)?;
         }
@@ -318,11 +273,10 @@ fn run_image(progress: &Progress, job: ImageJob) -> Result<()> {
     Ok(())
 }
 
-fn run_demo(progress: &Progress, layout: Layout, job: &DemoJob) -> Result<ExitCode> {
+fn run_demo(progress: &Progress, layout: Layout, job: &DemoJob) -> Result<()> {
     match job {
         DemoJob::Up => kube::demo::up(progress, layout),
-        DemoJob::Show => kube::demo::show(&layout),
-        DemoJob::Down => kube::demo::down(progress, &layout).map(|()| ExitCode::SUCCESS),
+        DemoJob::Down => kube::demo::down(progress, &layout),
     }
 }
 
@@ -343,6 +297,10 @@ fn run_cluster(progress: &Progress, layout: &Layout, job: ClusterJob) -> Result<
                 .unwrap_or(1);
             return Ok(ExitCode::from(code));
         }
+        ClusterJob::ProvisionVolumes {
+            kubeconfig,
+            directory,
+        } => cluster::provisioner::run(&kubeconfig, &directory)?,
         ClusterJob::Isolate { number } => network::isolate(&layout.node(number)?)?,
         ClusterJob::Rejoin { number } => network::rejoin(&layout.node(number)?)?,
     }

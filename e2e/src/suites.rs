@@ -113,7 +113,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     for suite in &plan.suites {
         comparisons.push(compare(progress, *suite, plan)?);
     }
-    let mut text = String::from("| suite | Apache 3.9.5 | Quorate |\n|---|---|---|\n");
+    let mut text = String::from("| suite | Apache | Quorate |\n|---|---|---|\n");
     for comparison in &comparisons {
         text.push_str(&comparison.row());
         text.push('\n');

@@ -1,5 +1,5 @@
 //! Everything that a cluster is made of and that the machine may not have: Debian packages, kubectl
-//! and Helm, and the programs built from the Go modules in `e2e/kubernetes`.
+//! and Helm, and Kubernetes itself.
 //!
 //! Each part looks first whether it is there, so that asking again costs milliseconds.
 
@@ -20,7 +20,7 @@ pub mod debian;
 pub mod go_compiler;
 /// A KDC.
 pub mod kerberos;
-/// The programs that are built from Go modules.
+/// Kubernetes, CoreDNS and the pause image.
 pub mod kubernetes;
 /// Jars.
 pub mod maven;
@@ -32,7 +32,7 @@ pub mod package_root;
 pub struct Tools {
     /// Programs unpacked from Debian packages.
     pub debian: debian::Unpacked,
-    /// Programs built from Go modules.
+    /// Kubernetes, CoreDNS and the pause image.
     pub kubernetes: kubernetes::Built,
     /// kubectl.
     pub kubectl: PathBuf,

@@ -9,7 +9,6 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
 use kube::api::{Api, PostParams};
-use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::members::{Credential, KEY_LEN, RootKey};
 
@@ -162,11 +161,7 @@ async fn read(
 /// A Secret with a new key, and the one before it.
 fn fresh(name: &str, previous: Option<&RootKey>) -> Result<Secret, KeyError> {
     let mut bytes = [0; KEY_LEN];
-    let len = getrandom(&mut bytes, GetRandomFlags::empty());
-    // A request this short is answered whole.
-    if len.map_err(|error| KeyError::Random(error.into()))? != KEY_LEN {
-        return Err(KeyError::Random(std::io::ErrorKind::UnexpectedEof.into()));
-    }
+    getrandom::fill(&mut bytes).map_err(|error| KeyError::Random(error.into()))?;
     let previous = previous.map(|key| (PREVIOUS, key.bytes().to_vec()));
     let data = [(FIELD, bytes.to_vec())].into_iter().chain(previous);
     let data = data.map(|(field, bytes)| (field.to_owned(), ByteString(bytes)));

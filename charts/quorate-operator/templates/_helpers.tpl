@@ -19,14 +19,45 @@ of nameOverride: ensembles with a NetworkPolicy let operators in by it.
 {{- $account.name | default (ternary (include "quorate-operator.fullname" .) "default" (dig "create" true $account)) -}}
 {{- end -}}
 
-{{/* The reference of an image of the values: by its digest if it has one, or by its tag. */}}
+{{/*
+The reference of the image in the value "image" or "serverImage": by its digest if it has one, or by its tag. In the chart
+of a release, an annotation names the image that replaces the placeholder.
+*/}}
 {{- define "quorate-operator.image" -}}
-{{- $image := index . 0 -}}
-{{- $version := (index . 1).Chart.AppVersion -}}
-{{- if $image.digest -}}
-{{- printf "%s@%s" $image.repository $image.digest -}}
+{{- $root := index . 1 -}}
+{{- $image := get $root.Values (index . 0) -}}
+{{- $repository := $image.repository -}}
+{{- $digest := $image.digest -}}
+{{- $released := index ($root.Chart.Annotations | default dict) (printf "quorate.dev/%s" (index . 0)) -}}
+{{- if and $released (hasPrefix "quorate.dev/" $repository) -}}
+{{- $repository = splitList "@" $released | first -}}
+{{- if not (or $digest $image.tag) -}}
+{{- $digest = splitList "@" $released | last -}}
+{{- end -}}
+{{- end -}}
+{{- if $digest -}}
+{{- printf "%s@%s" $repository $digest -}}
 {{- else -}}
-{{- printf "%s:%s" $image.repository ($image.tag | default $version) -}}
+{{- printf "%s:%s" $repository ($image.tag | default $root.Chart.AppVersion) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* This project does not control the host quorate.dev, so nothing is pulled from it. */}}
+{{- define "quorate-operator.pullPolicy" -}}
+{{- $image := include "quorate-operator.image" (list "image" .) -}}
+{{- ternary "Never" .Values.image.pullPolicy (hasPrefix "quorate.dev/" $image) -}}
+{{- end -}}
+
+{{/* Fails an installation whose placeholder images are on no node. `helm template` sees no nodes, and checks nothing. */}}
+{{- define "quorate-operator.checkImages" -}}
+{{- range $value := list "image" "serverImage" -}}
+{{- $image := include "quorate-operator.image" (list $value $) -}}
+{{- if and $.Release.IsInstall (hasPrefix "quorate.dev/" $image) (ne $.Values.image.pullPolicy "Never") -}}
+{{- $nodes := (lookup "v1" "Node" "" "").items -}}
+{{- if and $nodes (not (contains (quote $image) (toJson $nodes))) -}}
+{{- fail (printf "%s: no node has %s, and it cannot be pulled. Push the images with `./run images --push REGISTRY`, and add --set image.repository=REGISTRY/quorate-operator,serverImage.repository=REGISTRY/quorate. If you import the images on the nodes yourself, add --set image.pullPolicy=Never" $value $image) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 
@@ -48,6 +79,8 @@ are disabled, and each alert with the address of its page.
 */}}
 {{- define "quorate-operator.rules" -}}
 {{- $rules := .Values.monitoring.rules -}}
+{{- /* `helm upgrade --reuse-values` carries over the default of older charts. */ -}}
+{{- $runbooks := $rules.runbookBaseUrl | default "docs/runbooks" | trimPrefix "https://quorate.dev/" | trimSuffix "/" -}}
 {{- $names := list -}}
 {{- $groups := list -}}
 {{- range $path, $_ := .Files.Glob "rules/*.yaml" -}}
@@ -62,7 +95,7 @@ are disabled, and each alert with the address of its page.
 {{- range $rule := $group.rules -}}
 {{- with $rule.alert -}}
 {{- $names = append $names . -}}
-{{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s.md" (trimSuffix "/" $rules.runbookBaseUrl) .) -}}
+{{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s.md" $runbooks .) -}}
 {{- end -}}
 {{- if not (has (default "" $rule.alert) $rules.disabled) -}}
 {{- $kept = append $kept $rule -}}

@@ -1,3 +1,4 @@
+{{- include "quorate-operator.checkImages" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -49,12 +50,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: {{ include "quorate-operator.image" (list .Values.image $) | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          image: {{ include "quorate-operator.image" (list "image" $) | quote }}
+          imagePullPolicy: {{ include "quorate-operator.pullPolicy" . }}
           args: [run]
           env:
             - name: QUORATE_IMAGE
-              value: {{ include "quorate-operator.image" (list .Values.serverImage $) | quote }}
+              value: {{ include "quorate-operator.image" (list "serverImage" $) | quote }}
             - name: QUORATE_CLUSTER_DOMAIN
               value: {{ .Values.clusterDomain | quote }}
             - name: QUORATE_LEASE

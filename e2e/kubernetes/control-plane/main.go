@@ -2,10 +2,8 @@
 // tests start, in one binary: the component is chosen by the name it is called
 // by, so that one build and one file on disk serve them all.
 //
-// The components are the upstream commands, unchanged, and a provisioner of
-// volumes (volumes.go). Upstream publishes them
-// as images and tarballs only; building them as a Go module needs nothing but
-// the module proxy.
+// The components are the upstream commands, unchanged. Building them as a Go
+// module needs nothing but the module proxy.
 package main
 
 import (
@@ -36,8 +34,6 @@ func command(name string) *cobra.Command {
 		return scheduler.NewSchedulerCommand()
 	case "kubelet":
 		return newKubeletCommand()
-	case "volume-provisioner":
-		return newVolumeProvisionerCommand()
 	default:
 		return nil
 	}
@@ -47,7 +43,7 @@ func main() {
 	name := filepath.Base(os.Args[0])
 	cmd := command(name)
 	if cmd == nil {
-		fmt.Fprintf(os.Stderr, "%s: call me as kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy or volume-provisioner\n", name)
+		fmt.Fprintf(os.Stderr, "%s: call me as kube-apiserver, kube-controller-manager, kube-scheduler, kubelet or kube-proxy\n", name)
 		os.Exit(2)
 	}
 	os.Exit(cli.Run(cmd))

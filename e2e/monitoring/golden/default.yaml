@@ -306,7 +306,7 @@ spec:
       containers:
         - name: operator
           image: "quorate.dev/quorate-operator:0.1.0"
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: Never
           args: [run]
           env:
             - name: QUORATE_IMAGE
@@ -394,7 +394,7 @@ spec:
   containers:
     - name: check
       image: "quorate.dev/quorate-operator:0.1.0"
-      imagePullPolicy: IfNotPresent
+      imagePullPolicy: Never
       args: [check]
       env:
         - name: QUORATE_LEASE

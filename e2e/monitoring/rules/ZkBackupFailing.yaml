@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: The backup of shop/orders fails.
               description: The condition BackupHealthy says why.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkBackupFailing.md
+              runbook_url: docs/runbooks/ZkBackupFailing.md
   - name: the first backup takes long
     interval: 1m
     input_series:

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: The backup of shop/orders is late.
               description: It lacks the writes of the last 40m 0s. The condition BackupHealthy says why.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkBackupLate.md
+              runbook_url: docs/runbooks/ZkBackupLate.md
       - eval_time: 5h
         alertname: ZkBackupLate
         exp_alerts:
@@ -25,12 +25,12 @@ tests:
             exp_annotations:
               summary: The backup of shop/orders is late.
               description: It lacks the writes of the last 4h 50m 0s. The condition BackupHealthy says why.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkBackupLate.md
+              runbook_url: docs/runbooks/ZkBackupLate.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: The backup of shop/orders has stopped.
               description: It lacks the writes of the last 4h 50m 0s. The condition BackupHealthy says why.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkBackupLate.md
+              runbook_url: docs/runbooks/ZkBackupLate.md
   - name: the pod of the backup moves to another node, and another operator takes over
     interval: 1m
     input_series:

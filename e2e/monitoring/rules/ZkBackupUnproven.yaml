@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: The backup of shop/orders is not known to be restorable.
               description: It was last read back and compared 2d 1h 0m 0s ago.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkBackupUnproven.md
+              runbook_url: docs/runbooks/ZkBackupUnproven.md
   - name: the daily proof is an hour late
     interval: 5m
     input_series:

@@ -19,12 +19,12 @@ tests:
             exp_annotations:
               summary: A certificate of shop/orders has not been renewed.
               description: 20% of its lifetime is left. orders-voter-0 uses it on the client port.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: A certificate of shop/orders has not been renewed.
               description: 20% of its lifetime is left.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
       - eval_time: 9h30m
         alertname: ZkCertificateExpiring
         exp_alerts:
@@ -32,22 +32,22 @@ tests:
             exp_annotations:
               summary: A certificate of shop/orders has not been renewed.
               description: 5% of its lifetime is left. orders-voter-0 uses it on the client port.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: A certificate of shop/orders has not been renewed.
               description: 5% of its lifetime is left.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders, pod: orders-voter-0, listener: client}
             exp_annotations:
               summary: A certificate of shop/orders is about to expire.
               description: 5% of its lifetime is left. After that, connections are refused. orders-voter-0 uses it on the client port.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: A certificate of shop/orders is about to expire.
               description: 5% of its lifetime is left. After that, connections are refused.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
   - name: it is renewed, and one server does not take the new one
     interval: 5m
     input_series:
@@ -65,7 +65,7 @@ tests:
             exp_annotations:
               summary: A certificate of shop/orders has not been renewed.
               description: 20% of its lifetime is left. orders-voter-1 uses it on the client port.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkCertificateExpiring.md
+              runbook_url: docs/runbooks/ZkCertificateExpiring.md
   - name: it is renewed when two thirds of its life are over
     interval: 5m
     input_series:

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: orders-voter-0 refuses connections.
               description: orders-voter-0 of shop/orders has refused 10 connections in five minutes.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkConnectionsRejected.md
+              runbook_url: docs/runbooks/ZkConnectionsRejected.md
   - name: clients of a server that restarts are refused by another for a moment
     interval: 30s
     input_series:

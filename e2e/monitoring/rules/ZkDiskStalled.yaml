@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: The disk of orders-voter-0 is stalled or cannot keep up.
               description: "The disk of orders-voter-0 of shop/orders completes no write, or has made the server give up its role in the last ten minutes."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkDiskStalled.md
+              runbook_url: docs/runbooks/ZkDiskStalled.md
   - name: a leader steps down, and its disk recovers between two scrapes
     interval: 30s
     input_series:
@@ -30,7 +30,7 @@ tests:
             exp_annotations:
               summary: The disk of orders-voter-0 is stalled or cannot keep up.
               description: "The disk of orders-voter-0 of shop/orders completes no write, or has made the server give up its role in the last ten minutes."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkDiskStalled.md
+              runbook_url: docs/runbooks/ZkDiskStalled.md
       - eval_time: 20m
         alertname: ZkDiskStalled
         exp_alerts: []

@@ -32,7 +32,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders keeps losing its leader.
               description: "Unplanned elections in 15m: 3."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkElectionChurn.md
+              runbook_url: docs/runbooks/ZkElectionChurn.md
   - name: the ensemble loses its leader over and over
     interval: 30s
     input_series:
@@ -46,12 +46,12 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders keeps losing its leader.
               description: "Unplanned elections in 15m: 20."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkElectionChurn.md
+              runbook_url: docs/runbooks/ZkElectionChurn.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: The ensemble shop/orders keeps losing its leader.
               description: "Unplanned elections in 15m: 20."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkElectionChurn.md
+              runbook_url: docs/runbooks/ZkElectionChurn.md
   - name: the leader is killed once, and all members restart before and after
     interval: 30s
     input_series:

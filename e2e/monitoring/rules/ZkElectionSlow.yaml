@@ -20,7 +20,7 @@ tests:
             exp_annotations:
               summary: Elections of shop/orders are slow.
               description: "An election in the last hour took 4.96s. No writes were possible during that time."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkElectionSlow.md
+              runbook_url: docs/runbooks/ZkElectionSlow.md
   - name: the leader dies, the others elect at once, and it looks for them for long when it is back
     interval: 30s
     input_series:

@@ -21,7 +21,7 @@ tests:
             exp_annotations:
               summary: The disk of orders-voter-0 is slow.
               description: 1% of the fsyncs of orders-voter-0 of shop/orders take 496ms or longer. Every write waits for the fsyncs of a quorum.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkFsyncSlow.md
+              runbook_url: docs/runbooks/ZkFsyncSlow.md
   - name: a disk hardly works
     interval: 30s
     input_series:
@@ -37,12 +37,12 @@ tests:
             exp_annotations:
               summary: The disk of orders-voter-0 is slow.
               description: 1% of the fsyncs of orders-voter-0 of shop/orders take 1.985s or longer. Every write waits for the fsyncs of a quorum.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkFsyncSlow.md
+              runbook_url: docs/runbooks/ZkFsyncSlow.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders, pod: orders-voter-0}
             exp_annotations:
               summary: The disk of orders-voter-0 is slow.
               description: 1% of the fsyncs of orders-voter-0 of shop/orders take 1.985s or longer. Every write waits for the fsyncs of a quorum.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkFsyncSlow.md
+              runbook_url: docs/runbooks/ZkFsyncSlow.md
   - name: a server writes a snapshot, and its disk is slow meanwhile
     interval: 30s
     input_series:

@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: The leader of shop/orders could not transfer its leadership.
               description: "Failed leadership transfers in 1h: 1. If the leader is stopped, clients wait for an election."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkHandOverFailed.md
+              runbook_url: docs/runbooks/ZkHandOverFailed.md
       - eval_time: 80m
         alertname: ZkHandOverFailed
         exp_alerts: []

@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: orders-voter-0 has reached its limit throttle.
               description: 'orders-voter-0 of shop/orders has reached the limit throttle 30 times in five minutes: clients wait or are refused.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkLimitReached.md
+              runbook_url: docs/runbooks/ZkLimitReached.md
   - name: connections are held for too long once, and others are refused
     interval: 30s
     input_series:

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: The data of orders-voter-1 differs from that of the other members.
               description: "orders-voter-1 of shop/orders has applied transactions with a different result than the leader. Digests that differed: 2."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkMemberDiverged.md
+              runbook_url: docs/runbooks/ZkMemberDiverged.md
   - name: the process begins again with the data of the others
     interval: 30s
     input_series:
@@ -38,7 +38,7 @@ tests:
             exp_annotations:
               summary: The data of orders-voter-1 differs from that of the other members.
               description: "orders-voter-1 of shop/orders has applied transactions with a different result than the leader. Digests that differed: 3."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkMemberDiverged.md
+              runbook_url: docs/runbooks/ZkMemberDiverged.md
       - eval_time: 67m
         alertname: ZkMemberDiverged
         exp_alerts: []

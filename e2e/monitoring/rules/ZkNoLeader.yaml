@@ -30,7 +30,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has no leader.
               description: "3 servers answer, which is enough for a quorum, but none of them is the leader. No writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkNoLeader.md
+              runbook_url: docs/runbooks/ZkNoLeader.md
   - name: the lead is passed on between two scrapes
     interval: 30s
     input_series:

@@ -21,7 +21,7 @@ tests:
             exp_annotations:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 (orders-observer-a-0) has been 45s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
       - eval_time: 25m
         alertname: ZkObserverSyncLag
         exp_alerts:
@@ -29,17 +29,17 @@ tests:
             exp_annotations:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 (orders-observer-a-0) has been 45s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders, member: '33', role: observer, pod: orders-observer-a-1, zone: a}
             exp_annotations:
               summary: Observer 33 of shop/orders lags behind the leader.
               description: 'Observer 33 (orders-observer-a-1) has been 1m 30s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders, zone: a}
             exp_annotations:
               summary: All observers of shop/orders in a zone lag behind the leader.
               description: 'The best observer of zone a has been 45s behind the leader for half of the last 5m: clients of that zone read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
   - name: the observers restart one after the other, each brought level for two minutes
     interval: 30s
     input_series:
@@ -99,7 +99,7 @@ tests:
             exp_annotations:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 has been 2m 19s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
       - eval_time: 11m30s
         alertname: ZkObserverSyncLag
         exp_alerts:
@@ -107,7 +107,7 @@ tests:
             exp_annotations:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 has been 9.9s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md
   - name: the snapshot for one observer on a slow line never ends
     interval: 30s
     input_series:
@@ -124,4 +124,4 @@ tests:
             exp_annotations:
               summary: Observer 32 of shop/orders lags behind the leader.
               description: 'Observer 32 has been 7m 30s behind the leader for half of the last 5m: its clients read old data.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverSyncLag.md
+              runbook_url: docs/runbooks/ZkObserverSyncLag.md

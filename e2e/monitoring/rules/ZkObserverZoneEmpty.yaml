@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: Zone a of shop/orders has no observer.
               description: "2 observers are wanted in zone a, and none is ready. The Service of the zone has no endpoints."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkObserverZoneEmpty.md
+              runbook_url: docs/runbooks/ZkObserverZoneEmpty.md
   - name: the only observer of a zone restarts, and no observer is wanted in another
     interval: 30s
     input_series:

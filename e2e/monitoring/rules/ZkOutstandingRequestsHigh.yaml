@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: orders-voter-0 has too many requests in progress.
               description: orders-voter-0 of shop/orders uses 70% of its limit of requests in progress. At the limit it stops reading from clients.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkOutstandingRequestsHigh.md
+              runbook_url: docs/runbooks/ZkOutstandingRequestsHigh.md
   - name: a burst after a change of the leader
     interval: 30s
     input_series:

@@ -23,7 +23,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders cannot lose another voter.
               description: "2 voters are in sync, the leader included, which is exactly a quorum. If one more fails, no writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumAtRisk.md
+              runbook_url: docs/runbooks/ZkQuorumAtRisk.md
   - name: three voters restart, each away for a minute
     interval: 30s
     input_series:

@@ -25,7 +25,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has no quorum.
               description: "0 voters are in sync with a leader, which is not a majority. No writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumLost.md
+              runbook_url: docs/runbooks/ZkQuorumLost.md
       - eval_time: 19m
         alertname: ZkQuorumLost
         exp_alerts:
@@ -33,7 +33,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has no quorum.
               description: "0 voters are in sync with a leader, which is not a majority. No writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumLost.md
+              runbook_url: docs/runbooks/ZkQuorumLost.md
   - name: no server answers any more
     interval: 30s
     input_series:
@@ -51,7 +51,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has no quorum.
               description: "0 voters are in sync with a leader, which is not a majority. No writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumLost.md
+              runbook_url: docs/runbooks/ZkQuorumLost.md
   - name: no pod has a node, and the operator says so
     interval: 30s
     input_series:
@@ -67,7 +67,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has no quorum.
               description: "0 voters are in sync with a leader, which is not a majority. No writes are possible."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkQuorumLost.md
+              runbook_url: docs/runbooks/ZkQuorumLost.md
   - name: one of three voters goes
     interval: 30s
     input_series:

@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: Many sessions of shop/orders have expired.
               description: '33.33% of the sessions have expired in five minutes, and their ephemeral nodes are gone: locks and memberships of clients are lost.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkSessionExpiryBurst.md
+              runbook_url: docs/runbooks/ZkSessionExpiryBurst.md
       - eval_time: 20m
         alertname: ZkSessionExpiryBurst
         exp_alerts: []

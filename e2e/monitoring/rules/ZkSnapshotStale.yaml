@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: orders-voter-0 writes no snapshots.
               description: "orders-voter-0 of shop/orders has logged 800000 transactions since its last snapshot. Old logs cannot be removed, and its next start takes long."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkSnapshotStale.md
+              runbook_url: docs/runbooks/ZkSnapshotStale.md
   - name: snapshots are made, and an idle ensemble needs none
     interval: 30s
     input_series:

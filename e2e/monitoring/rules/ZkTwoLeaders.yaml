@@ -18,7 +18,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has two leaders, or is mixed with another one.
               description: "2 servers are leaders in the same epoch, or servers of that many ensembles share one name. Clients may see different data."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkTwoLeaders.md
+              runbook_url: docs/runbooks/ZkTwoLeaders.md
   - name: servers of two ensembles have one name
     interval: 30s
     input_series:
@@ -33,7 +33,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders has two leaders, or is mixed with another one.
               description: "2 servers are leaders in the same epoch, or servers of that many ensembles share one name. Clients may see different data."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkTwoLeaders.md
+              runbook_url: docs/runbooks/ZkTwoLeaders.md
   - name: an old leader does not know yet of the new one
     interval: 30s
     input_series:

@@ -18,7 +18,7 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 (orders-voter-1) has been 15s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
       - eval_time: 16m
         alertname: ZkVoterSyncLag
         exp_alerts:
@@ -26,12 +26,12 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 (orders-voter-1) has been 15s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders, member: '2', role: voter, pod: orders-voter-1, zone: b}
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 (orders-voter-1) has been 15s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
   - name: there is no operator to tell its pod
     interval: 30s
     input_series:
@@ -45,7 +45,7 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 has been 15s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
   - name: two operators tell of it while one takes over
     interval: 30s
     input_series:
@@ -61,7 +61,7 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 (orders-voter-1) has been 15s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
   - name: a voter restarts and is brought level for five minutes
     interval: 30s
     input_series:
@@ -107,7 +107,7 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 has been 8s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
   # As measured with much to bring: initLimit is over before it is level.
   - name: a voter on a slow line is never level
     interval: 30s
@@ -125,7 +125,7 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: Voter 2 has been 10.9s behind the leader for half of the last 5m.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md
   - name: a voter has one bad moment
     interval: 30s
     input_series:
@@ -157,4 +157,4 @@ tests:
             exp_annotations:
               summary: Voter 2 of shop/orders lags behind the leader.
               description: 'Voter 2 has been 4m 30s behind the leader for half of the last 5m.'
-              runbook_url: https://quorate.dev/docs/runbooks/ZkVoterSyncLag.md
+              runbook_url: docs/runbooks/ZkVoterSyncLag.md

@@ -25,7 +25,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders would not survive the loss of a zone.
               description: The voters are placed so that the loss of one zone would cost the quorum (ZoneHoldsQuorum).
-              runbook_url: https://quorate.dev/docs/runbooks/ZkZoneToleranceLost.md
+              runbook_url: docs/runbooks/ZkZoneToleranceLost.md
   - name: a voter restarts and its zone is unknown meanwhile
     interval: 30s
     input_series:

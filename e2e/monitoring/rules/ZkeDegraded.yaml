@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders is degraded.
               description: The condition Degraded is True with the reason ObserversUnavailable; its message says what to do.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeDegraded.md
+              runbook_url: docs/runbooks/ZkeDegraded.md
   - name: a voter takes long to start, and a rollout that stalls has an alert of its own
     interval: 30s
     input_series:

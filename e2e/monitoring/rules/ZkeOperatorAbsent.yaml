@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: No Quorate operator is active.
               description: No operator has held the Lease for 10m, or Prometheus scrapes none. Ensembles keep serving clients, but nothing is repaired, changed or renewed.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeOperatorAbsent.md
+              runbook_url: docs/runbooks/ZkeOperatorAbsent.md
   - name: no operator gets the Lease
     interval: 30s
     input_series:
@@ -31,7 +31,7 @@ tests:
             exp_annotations:
               summary: No Quorate operator is active.
               description: No operator has held the Lease for 10m, or Prometheus scrapes none. Ensembles keep serving clients, but nothing is repaired, changed or renewed.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeOperatorAbsent.md
+              runbook_url: docs/runbooks/ZkeOperatorAbsent.md
   - name: one takes over from the other within a minute
     interval: 30s
     input_series:

@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: Reconciles of the Quorate operator in quorate-system keep failing.
               description: 20 reconciles failed in ten minutes with errors of the kind forbidden.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeReconcileErrors.md
+              runbook_url: docs/runbooks/ZkeReconcileErrors.md
   - name: others write the same objects, and the API server is away for a minute
     interval: 30s
     input_series:

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: The operator does not finish reconciling shop/orders.
               description: "The last successful reconcile of the ensemble was 600 s ago. Its status is outdated, and nothing is repaired, changed or renewed."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeReconcileOverdue.md
+              runbook_url: docs/runbooks/ZkeReconcileOverdue.md
   - name: one operator takes over from the other, and a reconcile fails for two minutes
     interval: 30s
     input_series:

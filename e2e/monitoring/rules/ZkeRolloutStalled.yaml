@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: The operator cannot finish its changes of shop/orders.
               description: A pod has not become ready for more than ten minutes. The operator restarts nothing else until it is ready or the spec is reverted.
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeRolloutStalled.md
+              runbook_url: docs/runbooks/ZkeRolloutStalled.md
   - name: a rollout goes on, and another is reverted in time
     interval: 30s
     input_series:

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: The ensemble shop/orders is suspended.
               description: "spec.suspend has been set for more than 24h. The operator repairs and renews nothing."
-              runbook_url: https://quorate.dev/docs/runbooks/ZkeSuspendedTooLong.md
+              runbook_url: docs/runbooks/ZkeSuspendedTooLong.md
   - name: suspend is set for an hour every day
     interval: 5m
     input_series:

@@ -173,17 +173,20 @@ pub(super) fn scheduler(layout: &Layout, tools: &Tools, credentials: &Credential
     )
 }
 
-/// The provisioner of volumes.
-pub(super) fn volumes(layout: &Layout, tools: &Tools, credentials: &Credentials) -> Daemon {
-    daemon(
-        layout,
-        "volume-provisioner",
-        tools.kubernetes.component("volume-provisioner"),
-        vec![
-            flag("kubeconfig", credentials.control_plane().display()),
-            flag("directory", layout.volumes().display()),
-        ],
-    )
+/// The provisioner of volumes. It runs a copy of this program, because the cluster may outlive the next build.
+pub(super) fn volumes(layout: &Layout, credentials: &Credentials) -> Result<Daemon> {
+    let name = "volume-provisioner";
+    let directory = layout.state().join("bin");
+    fs::create_dir_all(&directory)?;
+    let program = directory.join(name);
+    fs::copy(std::env::current_exe()?, &program)?;
+    let arguments = vec![
+        "cluster".to_owned(),
+        "provision-volumes".to_owned(),
+        flag("kubeconfig", credentials.control_plane().display()),
+        flag("directory", layout.volumes().display()),
+    ];
+    Ok(daemon(layout, name, program, arguments))
 }
 
 /// A process in the host's network namespace.

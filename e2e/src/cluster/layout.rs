@@ -96,8 +96,9 @@ impl Layout {
     }
 
     /// Where the programs are that a cluster consists of.
-    pub fn programs(&self) -> [PathBuf; 2] {
-        [self.cache.join("bin"), self.cache.join("debian")]
+    pub fn programs(&self) -> [PathBuf; 4] {
+        let [bin, conda, debian] = ["bin", "conda", "debian"].map(|name| self.cache.join(name));
+        [bin, conda, debian, self.state.join("bin")]
     }
 
     /// The log of one process.

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use rustix::mount::{UnmountFlags, unmount};
+
+use crate::linux;
 
 /// Returns every mount point below the directories, in the order of mounting.
 ///
@@ -30,8 +31,7 @@ pub(super) fn below(directories: &[&Path]) -> Result<Vec<PathBuf>> {
 /// When a mount stays.
 pub(super) fn unmount_below(directories: &[&Path]) -> Result<()> {
     for mount in below(directories)?.into_iter().rev() {
-        unmount(&mount, UnmountFlags::DETACH)
-            .with_context(|| format!("cannot unmount {}", mount.display()))?;
+        linux::detach(&mount).with_context(|| format!("cannot unmount {}", mount.display()))?;
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(super) fn create(layout: &Layout, kubectl: &Path) -> Result<()> {
             "metadata": { "name": name, "annotations": {
                 "storageclass.kubernetes.io/is-default-class": default.to_string(),
             }},
-            "provisioner": "quorate.dev/directory",
+            "provisioner": super::provisioner::NAME,
             "parameters": parameters,
             "allowVolumeExpansion": true,
             "reclaimPolicy": "Delete",

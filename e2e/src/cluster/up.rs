@@ -73,7 +73,7 @@ pub(super) fn up(progress: &Progress, layout: &Layout, tools: &Tools) -> Result<
         ),
         (
             "volume-provisioner",
-            control_plane::volumes(layout, tools, &credentials),
+            control_plane::volumes(layout, &credentials)?,
         ),
         ("coredns", dns::server(layout, tools, &credentials)?),
     ] {

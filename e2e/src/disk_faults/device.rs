@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use rustix::mount::{UnmountFlags, unmount};
+
+use crate::linux;
 use tempfile::TempDir;
 
 use super::bad_disk::{BadDisk, Call, Failure, Fault};
@@ -82,7 +83,7 @@ impl Device {
     /// # Errors
     /// When a file is still open.
     pub(super) fn restart(&self) -> Result<()> {
-        unmount(&self.mounted_at, UnmountFlags::empty())?;
+        linux::unmount(&self.mounted_at)?;
         self.mount()
     }
 
@@ -96,7 +97,7 @@ impl Device {
 impl Drop for Device {
     fn drop(&mut self) {
         self.fail(false);
-        if let Err(error) = unmount(&self.mounted_at, UnmountFlags::DETACH) {
+        if let Err(error) = linux::detach(&self.mounted_at) {
             eprintln!("{} stays mounted: {error}", self.mounted_at.display());
         }
     }

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TagEnd};
 
-use super::{DOCS, book, root};
+use super::{DOCS, root};
 
 /// The pages of which all commands are run on a cluster: each begins with one.
 const RUNBOOKS: &str = "docs/runbooks";
@@ -81,7 +81,7 @@ impl Block {
 pub fn all() -> Result<Vec<Block>> {
     let mut pages = vec![PathBuf::from("README.md")];
     pages.extend(
-        book::pages(&root().join(DOCS))?
+        super::pages(&root().join(DOCS))?
             .iter()
             .map(|page| Path::new(DOCS).join(page)),
     );

@@ -4,17 +4,16 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::lab::Lab;
 use crate::lab::links::Links;
 use crate::lab::random::Random;
+use crate::linux;
 use crate::peers::{Kind, admin};
 
 /// Shortest time between two faults.
@@ -201,7 +200,7 @@ impl Nemesis<'_> {
 fn transfer(namespace: PathBuf, port: u16) -> Result<String> {
     let there = thread::spawn(move || -> Result<String> {
         let file = File::open(&namespace)?;
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        linux::enter_network_namespace(&file)?;
         admin::transfer(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), None)
     });
     there.join().map_err(|_| anyhow!("the thread failed"))?

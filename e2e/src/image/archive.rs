@@ -70,7 +70,7 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
         given => given.to_vec(),
     };
     let config = serde_json::to_vec(&json!({
-        "architecture": architecture(),
+        "architecture": architecture(&binary).unwrap_or("unknown"),
         "os": "linux",
         "created": "1970-01-01T00:00:00Z",
         "config": { "User": USER, "Entrypoint": entrypoint, "WorkingDir": "/" },
@@ -95,20 +95,24 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
     Ok(id)
 }
 
-pub(super) fn file_name(path: &Path) -> Result<&str> {
+fn file_name(path: &Path) -> Result<&str> {
     let name = path.file_name().and_then(|name| name.to_str());
     name.with_context(|| format!("{} has no file name", path.display()))
 }
 
-pub(super) fn read(path: &Path) -> Result<Vec<u8>> {
+fn read(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
+/// The architecture of a 64-bit ELF file, as registries name it.
+pub fn architecture(file: &[u8]) -> Option<&'static str> {
+    if !file.starts_with(b"\x7fELF\x02") {
+        return None;
+    }
+    match file.get(18..20)? {
+        [62, 0] => Some("amd64"),
+        [183, 0] => Some("arm64"),
+        _ => None,
     }
 }
 
@@ -124,7 +128,8 @@ fn tar(files: &[(&str, u32, &[u8])]) -> Result<Vec<u8>> {
     Ok(builder.into_inner()?)
 }
 
-pub(super) fn hex(content: &[u8]) -> String {
+/// The SHA-256 digest in hexadecimal.
+pub fn hex(content: &[u8]) -> String {
     Sha256::digest(content)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -133,7 +138,7 @@ pub(super) fn hex(content: &[u8]) -> String {
 
 /// Says whether a 64-bit ELF file asks for a dynamic loader: it has a PT_INTERP program header.
 /// What is not such a file has none.
-pub(super) fn has_interpreter(file: &[u8]) -> bool {
+pub fn has_interpreter(file: &[u8]) -> bool {
     const PT_INTERP: u64 = 3;
     let number = |at: usize, len: usize| -> Option<u64> {
         let bytes = file.get(at..at.checked_add(len)?)?;

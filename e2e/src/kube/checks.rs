@@ -6,9 +6,12 @@ mod api_errors;
 mod backups;
 mod broken;
 mod broken_pods;
+mod catalog;
 mod chart;
+mod choice;
 mod clients;
 mod credentials;
+mod default_images;
 mod deletion;
 mod disasters;
 mod disks;
@@ -33,6 +36,7 @@ mod refusals;
 mod refused_objects;
 mod releases;
 mod replaced;
+mod report;
 mod rest;
 mod restarts;
 mod rolls;
@@ -46,9 +50,7 @@ mod volumes;
 mod wishes;
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -56,17 +58,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
+use self::catalog::{CHECKS, CLUSTER_CHECKS, Check, LONG_CHECKS};
+pub use self::choice::Choice;
 use self::parallel::Claims;
 pub use self::parallel::run_on_clusters;
+use self::report::Outcome;
 use super::zke::Zke;
 use super::{CLIENT_PORT, Kubectl, connect, demo, prepare};
 use crate::cluster::{self, Layout};
 use crate::peers::{apache, programs};
 use crate::progress::Progress;
 use crate::tools::{conda, debian};
-
-/// The namespace of the ensemble under test where none is given.
-pub const NAMESPACE: &str = "quorate-e2e";
 
 const ENSEMBLE: &str = "e2e";
 const ADMIN_PORT: u16 = 8080;
@@ -79,262 +81,8 @@ struct Bench<'a> {
     zke: Zke<'a>,
 }
 
-type Check = (&'static str, fn(&Bench<'_>) -> Result<String>);
-
 /// So many of [`CHECKS`] run side by side, on an ensemble each.
 const ENSEMBLES: usize = 3;
-
-/// Checks of one ensemble.
-const CHECKS: &[Check] = &[
-    (
-        "clients work through the Service",
-        clients::work_through_the_service,
-    ),
-    (
-        "the same data on every pod",
-        clients::same_data_on_every_pod,
-    ),
-    (
-        "what must be refused is refused",
-        refusals::refused_with_a_remedy,
-    ),
-    (
-        "the oldest Kubernetes takes the rules of the API",
-        rule_costs::oldest_kubernetes_takes_the_rules,
-    ),
-    (
-        "objects that the API server refuses are reported",
-        refused_objects::refused_objects_are_reported,
-    ),
-    ("the leader's pod dies", faults::leader_pod_dies),
-    ("all pods die", faults::all_pods_die),
-    (
-        "an annotation restarts all pods",
-        restarts::annotation_restarts_all,
-    ),
-    (
-        "the number of voters changes",
-        scaling::number_of_voters_changes,
-    ),
-    (
-        "observers over three zones",
-        observers::observers_come_and_go,
-    ),
-    ("volumes grow", volumes::volumes_grow),
-    (
-        "the plugin of kubectl shows the status, transfers the leadership, reads and writes",
-        plugin::plugin_does_what_it_says,
-    ),
-    (
-        "the chart of an ensemble installs, is tested, and goes",
-        chart::ensemble_by_helm,
-    ),
-    (
-        "a NetworkPolicy comes and goes",
-        network::policy_comes_and_goes,
-    ),
-    ("listeners come and go", listeners::listeners_come_and_go),
-    (
-        "ensembles come back from their backups",
-        backups::ensembles_come_back,
-    ),
-    ("a subtree is restored under writes", subtree::comes_back),
-    (
-        "wrong credentials of backups are named",
-        backups::wrong_credentials_are_named,
-    ),
-    (
-        "a setting that needs no restart",
-        settings::settings_come_without_a_restart,
-    ),
-    (
-        "a spec that does not run stops at one pod",
-        broken::broken_specs_stop_at_one_pod,
-    ),
-    (
-        "broken pods are named with a remedy",
-        broken_pods::named_with_a_remedy,
-    ),
-    (
-        "a voter that is never ready is healed by a revert",
-        broken_pods::never_ready_is_healed,
-    ),
-    (
-        "a container before the server's is not taken for it",
-        broken_pods::container_before_the_server,
-    ),
-    (
-        "the lost data of a quorum is named",
-        broken_pods::lost_data_is_named,
-    ),
-    (
-        "an ensemble that is deleted and applied again has its data",
-        recovered::recreated_ensemble_has_its_data,
-    ),
-    (
-        "one voter is left, and the ensemble continues with its data",
-        recovered::continues_from_one_voter,
-    ),
-];
-
-/// Checks that concern every ensemble of the cluster, or that have seconds for their work: they run after the
-/// others, one at a time.
-const CLUSTER_CHECKS: &[Check] = &[
-    (
-        "nothing is written at rest",
-        rest::nothing_is_written_at_rest,
-    ),
-    (
-        "the operator's key is rotated",
-        credentials::operators_key_is_rotated,
-    ),
-    ("commands in the pages", docs::commands_in_the_pages),
-    ("the operator's pod dies", operators::operator_pod_dies),
-    ("planned work without clients", idle::planned_work),
-    (
-        "deleted ensembles go within half a minute",
-        deletion::deleted_ensembles_go,
-    ),
-];
-
-/// Checks that take long, and that have a command of their own.
-const LONG_CHECKS: &[Check] = &[
-    (
-        "Prometheus answers dashboards, ours and those for Apache's",
-        alerts::dashboards::queries_are_answered,
-    ),
-    ("alerts about leaders that die", alerts::churn::leaders_die),
-    (
-        "alerts about an absent operator",
-        alerts::operator::operators_are_gone,
-    ),
-    ("alerts about a cut zone", alerts::zone::zone_is_cut),
-    (
-        "alerts about a certificate",
-        alerts::certificate::certificate_expires,
-    ),
-    ("alerts about slow networks", alerts::lag::networks_are_slow),
-    ("alerts about a full disk", alerts::disk::disk_fills),
-    (
-        "no alerts in half an hour of work",
-        alerts::quiet::planned_work_is_quiet,
-    ),
-    (
-        "alerts about the store of a backup",
-        alerts::store::stores_fail,
-    ),
-    (
-        "a large backup in S3 is restored",
-        disasters::large_tree_in_s3,
-    ),
-    (
-        "a large backup on a volume is restored",
-        disasters::large_tree_on_a_volume,
-    ),
-    (
-        "a backup is restored exactly, or refused",
-        disasters::restore_is_exact_or_refused,
-    ),
-    (
-        "a subtree of a backup is restored beside locks",
-        subtree::comes_back_beside_locks,
-    ),
-    ("a node fails and returns", losses::node_is_lost),
-    ("a node fails without clients", idle::node_is_lost),
-    (
-        "a zone with observers fails and returns",
-        losses::zone_with_observers_is_lost,
-    ),
-    (
-        "an unavailable voter is replaced until it returns",
-        replaced::lost_voter_is_replaced,
-    ),
-    (
-        "each voter loses its volume",
-        disks::each_voter_loses_its_volume,
-    ),
-    (
-        "all pods and all operators die",
-        operators::all_pods_and_operators_die,
-    ),
-    (
-        "certificates are renewed while clients are connected",
-        tls::certificates_are_renewed,
-    ),
-    ("an issuer signs the certificate", issuers::issuer_signs),
-    (
-        "traces come from every server and the operator",
-        traces::traces_come,
-    ),
-    (
-        "the operator's chart is upgraded and uninstalled",
-        releases::chart_is_upgraded,
-    ),
-    (
-        "operators end at failpoints",
-        failpoints::operators_end_at_failpoints,
-    ),
-    (
-        "the API server is restarted",
-        api_errors::api_server_is_restarted,
-    ),
-    (
-        "the API server returns errors",
-        api_errors::api_server_returns_errors,
-    ),
-    (
-        "migration there and back, with static members",
-        migration::there_and_back,
-    ),
-    (
-        "migration there and back, with dynamic members",
-        migration::dynamic_members,
-    ),
-    (
-        "migration there and back, with TLS as Stackable has it",
-        migration::with_tls,
-    ),
-    ("migration from an old release", migration::old_release),
-    (
-        "migration while operators and leaders are killed",
-        migration::under_faults,
-    ),
-    ("many rolling restarts of three voters", rolls::three_voters),
-    ("many rolling restarts of five voters", rolls::five_voters),
-    (
-        "random changes of the number of voters",
-        random_scaling::number_of_voters_changes,
-    ),
-    (
-        "commands in the pages that take long",
-        docs::long_commands_in_the_pages,
-    ),
-    (
-        "nothing is written in ten minutes",
-        rest::nothing_in_ten_minutes,
-    ),
-];
-
-/// Which checks are run, and where.
-#[derive(Debug, Clone)]
-pub struct Choice {
-    /// Namespace of the ensemble under test: with one each, several runs get along on one cluster.
-    pub namespace: String,
-    /// Those whose name contains this, or one of its parts between `|`.
-    pub only: String,
-    /// The long ones instead of the others.
-    pub long: bool,
-    /// The queue that this process shares with the workers on other clusters.
-    pub claims: Option<PathBuf>,
-}
-
-impl Choice {
-    fn among(&self, checks: &[Check]) -> VecDeque<Check> {
-        let is_chosen = |name: &str| self.only.split('|').any(|part| name.contains(part));
-        let chosen = checks.iter().filter(|(name, _)| is_chosen(name));
-        chosen.copied().collect()
-    }
-}
 
 /// Prepares a cluster and runs the chosen checks on it; a cluster that was not there before is taken down.
 ///
@@ -355,14 +103,7 @@ fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Resu
     fetch_programs(progress, choice)?;
     let mut words = vec!["kube-test", "--checks-only"];
     words.extend(["--name", installed.layout.name()]);
-    words.extend(["--namespace", &choice.namespace, "--only", &choice.only]);
-    words.extend(choice.long.then_some("--long"));
-    if let Some(claims) = &choice.claims {
-        words.extend([
-            "--claims",
-            claims.to_str().context("--claims is not UTF-8")?,
-        ]);
-    }
+    words.extend(choice.arguments()?);
     match connect::enter(&installed.layout, &words)? {
         Some(code) => Ok(code),
         None => run_checks(progress, &installed.layout, choice),
@@ -393,7 +134,7 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     } else {
         (choice.among(CHECKS), choice.among(CLUSTER_CHECKS))
     };
-    let tally = Tally::default();
+    let tally = Mutex::new(Vec::new());
     let namespace = choice.namespace.as_str();
     let bench_in = |namespace| Bench {
         progress,
@@ -426,7 +167,13 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     let claims = choice.claims.as_deref().map(Claims);
     work_off(first, &Mutex::new(one_at_a_time), claims.as_ref(), &tally)?;
     kubectl.run(&["delete", "namespace", namespace])?;
-    let (passed, failed) = (tally.passed.into_inner(), tally.failed.into_inner());
+    let outcomes = tally.into_inner().unwrap_or_else(PoisonError::into_inner);
+    if let Some(file) = &choice.junit {
+        let xml = report::junit(&outcomes)?;
+        std::fs::write(file, xml).with_context(|| format!("cannot write {}", file.display()))?;
+    }
+    let failed = outcomes.iter().filter(|o| o.failure.is_some()).count();
+    let passed = outcomes.len() - failed;
     println!("{passed} passed, {failed} failed");
     // The other workers may have taken every check.
     Ok(if failed == 0 && (passed > 0 || claims.is_some()) {
@@ -436,19 +183,12 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     })
 }
 
-/// How many checks ended how.
-#[derive(Default)]
-struct Tally {
-    passed: AtomicUsize,
-    failed: AtomicUsize,
-}
-
 /// Makes the ensemble of `bench`, and runs checks from the queue on it until none is left.
 fn work_off(
     bench: &Bench<'_>,
     queue: &Mutex<VecDeque<Check>>,
     claims: Option<&Claims<'_>>,
-    tally: &Tally,
+    tally: &Mutex<Vec<Outcome>>,
 ) -> Result<()> {
     let next = || {
         queue
@@ -459,7 +199,7 @@ fn work_off(
     let kubectl = bench.zke.kubectl;
     kubectl.ensure_namespace(bench.zke.namespace)?;
     as_before(bench)?;
-    while let Some((name, check)) = next() {
+    while let Some(Check { name, run, .. }) = next() {
         if let Some(claims) = claims
             && !claims.take(name)?
         {
@@ -467,18 +207,24 @@ fn work_off(
         }
         bench.progress.say(format!("check: {name}"));
         let began = Instant::now();
-        let outcome = check(bench);
+        let outcome = run(bench);
         let took = began.elapsed().as_secs_f32();
+        let failure = outcome.as_ref().err().map(|error| format!("{error:#}"));
+        let mut outcomes = tally.lock().unwrap_or_else(PoisonError::into_inner);
+        outcomes.push(Outcome {
+            name,
+            seconds: took,
+            failure,
+        });
+        drop(outcomes);
         match outcome {
             Ok(figures) => {
-                tally.passed.fetch_add(1, Ordering::Relaxed);
                 println!("ok    {name} ({took:.0} s): {figures}");
                 if let Some(claims) = claims {
                     claims.mark_passed(name)?;
                 }
             }
             Err(error) => {
-                tally.failed.fetch_add(1, Ordering::Relaxed);
                 println!("FAIL  {name} ({took:.0} s): {error:#}");
                 // What it left must not fail its neighbours.
                 if let Err(error) = as_before(bench) {

@@ -1,30 +1,34 @@
-//! The demo: from nothing to a write and a read through the client Service, and back to nothing.
+//! The demo: a cluster, the operator, an ensemble, a write and a read, and the commands to try next.
 
-use std::process::ExitCode;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use super::zke::Zke;
-use super::{
-    CLIENT_PORT, Installed, Kubectl, OPERATOR_NAMESPACE, connect, install, prepare, repository_file,
-};
-use crate::cluster::{self, Layout};
-use crate::peers::client::flags;
+use super::{Installed, Kubectl, OPERATOR_NAMESPACE, binary, install, prepare, repository_file};
+use crate::cluster::{self, Layout, kind};
 use crate::progress::Progress;
+use crate::shell;
 
 const NAMESPACE: &str = "quorate-demo";
 /// The name in examples/ensemble.yaml.
 const ENSEMBLE: &str = "demo";
-/// How long the ensemble may take, images on the nodes.
+/// How long the ensemble may take once the images are on the nodes.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// Brings everything up and shows it.
+/// Starts the demo on the cluster of `KUBECONFIG`, or with kind where Docker runs, or else on a cluster of the harness.
 ///
 /// # Errors
 /// When a step fails; the text says which.
-pub fn up(progress: &Progress, layout: Layout) -> Result<ExitCode> {
-    let Installed { kubectl, layout } = prepare(progress, layout)?;
+pub fn up(progress: &Progress, layout: Layout) -> Result<()> {
+    if !kubeconfig(&layout).exists()
+        && cluster::foreign_kubeconfig(&layout).is_none()
+        && kind::is_available()
+    {
+        kind::create(progress, &layout)?;
+    }
+    let Installed { kubectl, .. } = prepare(progress, layout)?;
     kubectl.ensure_namespace(NAMESPACE)?;
     progress.say("applying examples/ensemble.yaml");
     let example = repository_file("examples/ensemble.yaml");
@@ -38,40 +42,30 @@ pub fn up(progress: &Progress, layout: Layout) -> Result<ExitCode> {
         name: ENSEMBLE,
     };
     zke.wait_ready(progress, LIMIT)?;
-    println!("$ kubectl get zke --namespace {NAMESPACE}");
-    print!(
-        "{}",
-        kubectl.run(&["get", "zke", "--namespace", NAMESPACE])?
+    let created = show(&kubectl, "zk demo -- create -s /hello- world")?;
+    let path = created.split_whitespace().last().unwrap_or_default();
+    show(&kubectl, &format!("zk demo -- sync {path}"))?;
+    show(&kubectl, &format!("zk demo -- get {path}"))?;
+    show(&kubectl, "status demo")?;
+    println!(
+        "\nThe ensemble is ready. Next:\n\n  \
+         eval \"$(./run env)\"    # puts kubectl and its plugin on the PATH, and selects this cluster\n  \
+         kubectl quorate -n {NAMESPACE} transfer demo\n  \
+         kubectl quorate -n {NAMESPACE} restart demo --watch\n  \
+         ./run demo-down        # removes all of it\n\n\
+         docs/get-started.md continues from here."
     );
-    let code = match connect::enter(&layout, &["demo", "show", "--name", layout.name()])? {
-        Some(code) => code,
-        None => show(&layout)?,
-    };
-    println!("kubeconfig: {}", kubectl.kubeconfig().display());
-    println!("remove all of it with: ./run demo-down");
-    Ok(code)
+    Ok(())
 }
 
-/// Writes and reads through the client Service.
-///
-/// # Errors
-/// When the Service does not answer.
-pub fn show(layout: &Layout) -> Result<ExitCode> {
-    let kubectl = Kubectl::new(kubeconfig(layout))?;
-    let service = format!("{ENSEMBLE}-client");
-    let address = connect::service(&kubectl, NAMESPACE, &service, CLIENT_PORT)?;
-    let mut client = connect::client(address)?;
-    let path = client.create("/hello-", b"world", flags::EPHEMERAL_SEQUENTIAL)?;
-    println!("wrote {path} = \"world\" through Service {service} ({address})");
-    let (data, stat) = client.get(&path, false)?;
-    let data = data.unwrap_or_default();
-    println!(
-        "read  {path} = {:?}, czxid {:#x}",
-        String::from_utf8_lossy(&data),
-        stat.czxid
-    );
-    client.close()?;
-    Ok(ExitCode::SUCCESS)
+/// Runs a command of the plugin, and prints it with its output.
+fn show(kubectl: &Kubectl, words: &str) -> Result<String> {
+    println!("\n$ kubectl quorate -n {NAMESPACE} {words}");
+    let mut plugin = Command::new(binary("QUORATE_PLUGIN_BIN")?);
+    plugin.env("KUBECONFIG", kubectl.kubeconfig());
+    let output = shell::run(plugin.args(["-n", NAMESPACE]).args(words.split(' ')))?;
+    print!("{output}");
+    Ok(output)
 }
 
 /// Removes everything: the cluster if it is ours, else what was installed on it.
@@ -81,6 +75,9 @@ pub fn show(layout: &Layout) -> Result<ExitCode> {
 pub fn down(progress: &Progress, layout: &Layout) -> Result<()> {
     if cluster::foreign_kubeconfig(layout).is_none() {
         return cluster::down(progress, layout);
+    }
+    if kubeconfig(layout) == kind::kubeconfig(layout) {
+        return kind::delete(progress, layout);
     }
     let kubectl = Kubectl::new(kubeconfig(layout))?;
     progress.say("removing the demo from the cluster");

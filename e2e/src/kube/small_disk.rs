@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rustix::fs::statvfs;
-use rustix::mount::{UnmountFlags, unmount};
 use serde_json::Value;
 
 use super::zke::Zke;
 use crate::cluster::Layout;
+use crate::linux;
 use crate::shell;
 
 /// Size of the file system.
@@ -95,7 +95,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A pod may still have it: only the place is what it was.
-        if let Err(error) = unmount(&self.0, UnmountFlags::DETACH) {
+        if let Err(error) = linux::detach(&self.0) {
             eprintln!("{} stays mounted: {error}", self.0.display());
         }
     }

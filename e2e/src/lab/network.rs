@@ -51,6 +51,7 @@ impl Network {
     /// # Errors
     /// When that is not allowed; it takes the rights of root.
     pub fn create(servers: u8) -> Result<Self> {
+        let _lock = crate::cache::lock("networks")?;
         remove_left()?;
         let owner = owner(process::id()).context("no such process as this one")?;
         let first = u8::try_from(process::id() % 200).unwrap_or_default();

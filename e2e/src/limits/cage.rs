@@ -6,8 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::linux;
 use crate::peers::Process;
 
 const MOUNT: &str = "/sys/fs/cgroup";
@@ -78,13 +79,7 @@ impl Drop for Cage {
 
 /// Lets a process that has just begun open `max` files, and no more whatever it tries.
 pub(crate) fn limit_files(process: &Process, max: u64) -> Result<()> {
-    let id = Pid::from_raw(i32::try_from(process.id())?);
-    let few = Rlimit {
-        current: Some(max),
-        maximum: Some(max),
-    };
-    prlimit(id, Resource::Nofile, few).context("cannot limit files")?;
-    Ok(())
+    linux::limit_open_files(i32::try_from(process.id())?, max).context("cannot limit files")
 }
 
 /// Lets this process open as many as it may.

@@ -4,9 +4,8 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 
 use crate::cache;
 use crate::tools::maven;
@@ -23,8 +22,6 @@ pub const TEST_OPTIONS: [&str; 3] = ["-Xmx768m", "-XX:+UseSerialGC", "-XX:Tiered
 
 /// Holds the list that was fetched; written last, so that an interrupted fetch is done again.
 const COMPLETE: &str = "complete";
-
-static FETCH: Mutex<()> = Mutex::new(());
 
 /// Returns the sources of the Java programs.
 #[must_use]
@@ -63,9 +60,7 @@ pub fn curator_jars() -> Result<PathBuf> {
 }
 
 fn fetch(name: &str, pom: &Path) -> Result<PathBuf> {
-    let _one_at_a_time = FETCH
-        .lock()
-        .map_err(|_| anyhow!("a fetch of the jars panicked"))?;
+    let _lock = cache::lock("maven")?;
     let directory = cache::directory()?.join(name);
     let complete = directory.join(COMPLETE);
     let wanted = fs::read_to_string(pom)?;

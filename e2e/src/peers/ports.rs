@@ -5,31 +5,56 @@
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result};
 
-/// First port of the range.
+/// First port of the range, which ends below 32768, where outgoing ports begin on Linux.
 const FIRST: u16 = 12_000;
 
-/// Ports in the range; its end stays below 32768, where outgoing ports begin on Linux.
-const COUNT: u32 = 20_000;
+/// The range is divided into blocks. A process reserves a block by listening on its first port, so that no other test
+/// takes a port whose server is not running yet.
+const BLOCKS: u16 = 200;
+const BLOCK_LEN: u16 = 100;
 
-static GIVEN: AtomicU32 = AtomicU32::new(0);
+/// A process that has used this many blocks releases its oldest one.
+const RESERVED_MAX: usize = 100;
 
-/// Returns a port that nobody listens on and that this process did not get before.
+struct Block {
+    _reservation: TcpListener,
+    first: u16,
+    unused: std::ops::Range<u16>,
+}
+
+static RESERVED: Mutex<Vec<Block>> = Mutex::new(Vec::new());
+
+/// Returns a port that nobody listens on and that no other test will get.
 ///
 /// # Errors
 /// When the whole range is taken.
 pub fn free() -> Result<u16> {
-    // Each process begins elsewhere, so that two test runs seldom meet.
-    let start = process::id().wrapping_mul(97);
-    for _ in 0..COUNT {
-        let n = start.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed)) % COUNT;
-        let port = FIRST.saturating_add(u16::try_from(n).unwrap_or_default());
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
+    let listen = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
+    let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    loop {
+        let newest = reserved.last_mut();
+        if let Some(port) = newest.and_then(|b| b.unused.find(|port| listen(*port).is_some())) {
             return Ok(port);
         }
+        let start = match reserved.last() {
+            Some(block) => (block.first - FIRST) / BLOCK_LEN,
+            None => u16::try_from(process::id() % u32::from(BLOCKS))?,
+        };
+        let block = (1..=BLOCKS).find_map(|step| {
+            let first = FIRST + (start + step) % BLOCKS * BLOCK_LEN;
+            Some(Block {
+                _reservation: listen(first)?,
+                first,
+                unused: first + 1..first + BLOCK_LEN,
+            })
+        });
+        reserved.push(block.with_context(|| format!("no free port from {FIRST} on"))?);
+        if reserved.len() > RESERVED_MAX {
+            reserved.remove(0);
+        }
     }
-    bail!("no free port from {FIRST} on")
 }

@@ -193,6 +193,7 @@ fn kazoo_python() -> Result<PathBuf> {
 fn python_with(name: &str, requirements: &str) -> Result<PathBuf> {
     let requirements = clients_directory().join(requirements);
     let wanted = fs::read_to_string(&requirements)?;
+    let _lock = cache::lock(name)?;
     let directory = cache::directory()?.join(name);
     let python = directory.join("bin/python");
     let installed = directory.join("installed.txt");

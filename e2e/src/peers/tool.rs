@@ -1,5 +1,5 @@
-//! The part of the hand tool that needs no Kubernetes: client programs, kill loops, garbage and
-//! the benchmark, against real servers on loopback.
+//! The part of the hand tool that needs no Kubernetes: client programs, kill loops and
+//! garbage, against real servers on loopback.
 
 use std::time::SystemTime;
 
@@ -7,7 +7,6 @@ use anyhow::{Context, Result};
 use clap::Subcommand;
 
 use super::{Kind, programs};
-use crate::bench;
 use crate::faults::garbage;
 use crate::kill_loop;
 use crate::progress::Progress;
@@ -48,8 +47,6 @@ pub enum PeerJob {
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Compare rates, latencies, processor time and memory with Apache's.
-    Bench(Box<bench::Options>),
 }
 
 /// Does one of these jobs.
@@ -98,7 +95,6 @@ pub fn run(progress: &Progress, job: PeerJob) -> Result<()> {
                 );
             }
         }
-        PeerJob::Bench(options) => bench::run(progress, &options)?,
     }
     Ok(())
 }

@@ -44,7 +44,10 @@ pub fn read(suite: &str) -> Result<TestResults> {
 /// # Errors
 /// As the system's.
 pub fn write(suite: &str, results: &TestResults) -> Result<()> {
-    let mut text = String::from("# How each test ends against Apache ZooKeeper 3.9.5.\n");
+    let mut text = format!(
+        "# How each test ends against Apache ZooKeeper {}.\n",
+        crate::peers::apache::VERSION
+    );
     for (name, result) in results {
         text.push_str(result.word());
         text.push(' ');

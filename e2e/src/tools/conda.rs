@@ -1,6 +1,6 @@
 //! Programs from conda-forge.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -8,11 +8,14 @@ use anyhow::{Context, Result};
 
 use crate::{cache, shell};
 
+/// Written last, so that an interrupted installation is repeated.
+const COMPLETE: &str = "complete";
+
 /// A program and its package.
 #[derive(Debug, Clone, Copy)]
 pub struct Package {
-    program: &'static str,
-    spec: &'static str,
+    pub(super) program: &'static str,
+    pub(super) spec: &'static str,
 }
 
 /// A server with the protocol of S3.
@@ -27,37 +30,67 @@ pub const LYCHEE: Package = Package {
     spec: "lychee=0.23.0",
 };
 
+/// The generator of the book.
+pub const MDBOOK: Package = Package {
+    program: "mdbook",
+    spec: "mdbook=0.5.2",
+};
+
+/// A client of image registries.
+pub const CRANE: Package = Package {
+    program: "crane",
+    spec: "crane=0.21.6",
+};
+
+/// Signs images and files.
+pub const COSIGN: Package = Package {
+    program: "cosign",
+    spec: "cosign=2.6.0",
+};
+
+/// Whether packages can be installed.
+pub fn is_available() -> bool {
+    shell::find("micromamba").is_some()
+}
+
 impl Package {
     /// Returns the program: the one in `PATH`, or one that micromamba installs into the cache.
     ///
     /// # Errors
     /// When there is neither, or the installation fails.
     pub fn program(self) -> Result<PathBuf> {
-        let name = self.program;
-        if let Some(program) = shell::find(name) {
+        shell::find(self.program).map_or_else(|| self.install(), Ok)
+    }
+
+    /// The program of this exact version, if it is in the cache.
+    pub(super) fn installed(self) -> Option<PathBuf> {
+        let prefix = self.prefix().ok()?;
+        let is_complete = prefix.join(COMPLETE).is_file();
+        is_complete.then(|| prefix.join("bin").join(self.program))
+    }
+
+    /// Returns the program of this exact version, and installs it into the cache first if needed.
+    pub(super) fn install(self) -> Result<PathBuf> {
+        let _lock = cache::lock("conda")?;
+        if let Some(program) = self.installed() {
             return Ok(program);
         }
-        let cache = cache::directory()?;
-        fs::create_dir_all(&cache)?;
-        // Tests ask at the same time.
-        let lock = File::create(cache.join(format!("{name}.lock")))?;
-        lock.lock()?;
-        let prefix = cache.join(name);
-        let program = prefix.join("bin").join(name);
-        if !program.is_file() {
-            let micromamba = shell::find("micromamba").with_context(|| {
-                format!("this test needs {name}; put it or micromamba on your PATH")
-            })?;
-            let options = [
-                "create",
-                "--yes",
-                "--channel",
-                "conda-forge",
-                self.spec,
-                "--prefix",
-            ];
-            shell::run(Command::new(micromamba).args(options).arg(&prefix))?;
+        let (name, prefix) = (self.program, self.prefix()?);
+        let micromamba = shell::find("micromamba")
+            .with_context(|| format!("{name} is needed; put it or micromamba on your PATH"))?;
+        if prefix.exists() {
+            fs::remove_dir_all(&prefix)?;
         }
-        Ok(program)
+        let mut command = Command::new(micromamba);
+        command.args(["create", "--yes", "--override-channels"]);
+        command.args(["--channel", "conda-forge", self.spec, "--prefix"]);
+        shell::run(command.arg(&prefix))?;
+        fs::write(prefix.join(COMPLETE), "")?;
+        Ok(prefix.join("bin").join(name))
+    }
+
+    fn prefix(self) -> Result<PathBuf> {
+        let name = self.spec.replace('=', "-");
+        Ok(cache::directory()?.join("conda").join(name))
     }
 }

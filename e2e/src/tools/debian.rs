@@ -162,6 +162,7 @@ pub fn prometheus(progress: &Progress) -> Result<PathBuf> {
 }
 
 fn of_prometheus(progress: &Progress, program: &str) -> Result<PathBuf> {
+    let _lock = cache::lock(PROMETHEUS)?;
     let unpacked = root()?.join("usr/bin").join(program);
     if unpacked.is_file() {
         return Ok(unpacked);

@@ -41,6 +41,7 @@ pub fn build(progress: &Progress, name: &str, sources: &[(&str, &str)]) -> Resul
     }
     let key = cache::key(&digest.finalize());
     let directory = cache::directory()?.join(format!("bin/{name}-{key}"));
+    let _lock = cache::lock(name)?;
     let program = directory.join(name);
     if program.is_file() {
         return Ok(program);

@@ -1,4 +1,7 @@
-//! Builds the programs of `e2e/kubernetes`, each once per state of its sources.
+//! The programs of the test cluster: Kubernetes, CoreDNS and the pause image.
+//!
+//! Kubernetes and CoreDNS come prebuilt from conda-forge. Without micromamba, or for a version that conda-forge lacks,
+//! the Go modules in `e2e/kubernetes` are compiled.
 //!
 //! The sources are part of this binary, so that it works from anywhere, and the directory of a
 //! built program is named by their digest, so that a change leads to a new build by itself.
@@ -10,29 +13,29 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use sha2::{Digest, Sha256};
 
 use crate::cache;
 use crate::image::{self, Image};
 use crate::progress::Progress;
 use crate::shell;
+use crate::tools::conda::{self, Package};
 use crate::tools::{bin_directory, go_compiler};
 
 /// Names the version of Kubernetes that clusters get, such as `1.32`.
 const CHOICE: &str = "QUORATE_KUBERNETES";
 
 /// The name of the pod sandbox's image.
-pub const PAUSE_IMAGE: &str = "quorate.dev/e2e/pause:1";
+pub const PAUSE_IMAGE: &str = "quorate.invalid/pause:1";
 
 /// The names that the multi-call binary answers to.
-const COMPONENTS: [&str; 6] = [
+const COMPONENTS: [&str; 5] = [
     "kube-apiserver",
     "kube-controller-manager",
     "kube-proxy",
     "kube-scheduler",
     "kubelet",
-    "volume-provisioner",
 ];
 
 /// Twice what one core needs for the largest program, cold.
@@ -57,17 +60,20 @@ macro_rules! source {
 pub struct Release {
     /// What people call it.
     pub name: &'static str,
-    /// What its components report: the one in the module's `go.mod`.
+    /// The version that compiled components report: the one in the module's `go.mod`.
     version: &'static str,
     control_plane: Module,
+    /// The conda-forge package with all components, if there is one.
+    package: Option<&'static str>,
 }
 
 /// A release whose `go.mod`, `go.sum` and `kubelet.go` are at these paths.
 macro_rules! release {
-    ($name:literal, $version:literal, $module:literal, $kubelet:literal) => {
+    ($name:literal, $version:literal, $module:literal, $kubelet:literal, $package:expr) => {
         Release {
             name: $name,
             version: $version,
+            package: $package,
             control_plane: Module {
                 name: "control-plane",
                 files: &[
@@ -75,7 +81,6 @@ macro_rules! release {
                     ("go.sum", source!($module, "go.sum")),
                     ("kubelet.go", source!($kubelet)),
                     ("main.go", source!("control-plane/main.go")),
-                    ("volumes.go", source!("control-plane/volumes.go")),
                 ],
                 arguments: &["-tags", "providerless"],
             },
@@ -88,7 +93,8 @@ const USUAL: Release = release!(
     "1.34",
     "v1.34.4",
     "control-plane/",
-    "control-plane/kubelet.go"
+    "control-plane/kubelet.go",
+    Some("kubernetes-server=1.34.3")
 );
 
 /// The oldest that we support, the usual one, and the newest that there was.
@@ -97,14 +103,16 @@ const RELEASES: [Release; 3] = [
         "1.32",
         "v1.32.13",
         "control-plane/1.32/",
-        "control-plane/1.32/kubelet.go"
+        "control-plane/1.32/kubelet.go",
+        Some("kubernetes-server=1.32.3")
     ),
     USUAL,
     release!(
         "1.37",
         "v1.37.3",
         "control-plane/1.37/",
-        "control-plane/kubelet.go"
+        "control-plane/kubelet.go",
+        None
     ),
 ];
 
@@ -118,6 +126,11 @@ impl Release {
             Ok(name) if !name.is_empty() => Self::named(&name),
             _ => Ok(USUAL),
         }
+    }
+
+    fn prebuilt(self) -> Option<Package> {
+        let program = "kubelet";
+        self.package.map(|spec| Package { program, spec })
     }
 
     fn named(name: &str) -> Result<Self> {
@@ -155,14 +168,12 @@ const COREDNS: Module = Module {
     arguments: &[],
 };
 
-const PAUSE: Module = Module {
-    name: "pause",
-    files: &[
-        ("go.mod", source!("pause/go.mod")),
-        ("main.go", source!("pause/main.go")),
-    ],
-    arguments: &[],
+const PREBUILT_COREDNS: Package = Package {
+    program: "coredns",
+    spec: "coredns=1.8.4",
 };
+
+const PAUSE_SOURCE: &str = source!("pause.c");
 
 /// The built programs.
 #[derive(Debug, Clone)]
@@ -185,27 +196,75 @@ impl Built {
     /// # Errors
     /// When one was not built yet.
     pub fn locate() -> Result<Self> {
-        let control_plane = Release::chosen()?.control_plane.located()?;
+        let release = Release::chosen()?;
+        let kubelet = locate(release.prebuilt(), release.control_plane)?;
+        let pause = pause_archive()?;
+        ensure!(pause.is_file(), "the pause image is not built");
         Ok(Self {
-            components: control_plane.parent().context("no directory")?.to_owned(),
-            coredns: COREDNS.located()?,
-            pause: archive_of(&PAUSE.located()?),
+            components: kubelet.parent().context("no directory")?.to_owned(),
+            coredns: locate(Some(PREBUILT_COREDNS), COREDNS)?,
+            pause,
         })
     }
 }
 
-/// Builds what is missing.
+fn locate(package: Option<Package>, module: Module) -> Result<PathBuf> {
+    let installed = package.and_then(Package::installed);
+    installed.map_or_else(|| module.located(), Ok)
+}
+
+/// Installs or builds the programs that are missing.
 ///
 /// # Errors
-/// When there is no Go, or a build fails; the text carries the end of its output.
+/// When a program can be neither installed nor compiled; the text carries the end of the output.
 pub fn build(progress: &Progress) -> Result<()> {
     let release = Release::chosen()?;
-    let modules = [PAUSE, COREDNS, release.control_plane];
-    let mut missing = modules.iter().filter(|module| module.located().is_err());
-    missing.try_for_each(|module| {
+    let programs = [
+        (Some(PREBUILT_COREDNS), COREDNS),
+        (release.prebuilt(), release.control_plane),
+    ];
+    for (package, module) in programs {
+        if locate(package, module).is_ok() {
+            continue;
+        }
+        if let Some(package) = package.filter(|_| conda::is_available()) {
+            progress.say(format!("installing {} into the cache", package.spec));
+            match package.install() {
+                Ok(_) => continue,
+                Err(error) => progress.say(format!("compiling it instead: {error:#}")),
+            }
+        }
         let go = go_compiler::at_least(progress, module.go()?)?;
-        module.make(progress, &go, release.version)
-    })
+        module.make(progress, &go, release.version)?;
+    }
+    build_pause()
+}
+
+fn pause_archive() -> Result<PathBuf> {
+    let key = cache::key(&Sha256::digest(PAUSE_SOURCE));
+    Ok(bin_directory()?.join(format!("pause-{key}.tar")))
+}
+
+fn build_pause() -> Result<()> {
+    let archive = pause_archive()?;
+    if archive.is_file() {
+        return Ok(());
+    }
+    fs::create_dir_all(bin_directory()?)?;
+    let scratch = tempfile::tempdir_in(bin_directory()?)?;
+    let path = |name: &str| scratch.path().join(name);
+    fs::write(path("pause.c"), PAUSE_SOURCE)?;
+    let mut cc = Command::new("cc");
+    cc.args(["-static", "-Os", "-s", "-o", "pause", "pause.c"]);
+    shell::run(cc.current_dir(scratch.path()))?;
+    let image = Image {
+        binary: path("pause"),
+        reference: PAUSE_IMAGE.to_owned(),
+        entrypoint: Vec::new(),
+        sbom: None,
+    };
+    image::write(&image, &path("pause.tar"))?;
+    Ok(fs::rename(path("pause.tar"), archive)?)
 }
 
 impl Module {
@@ -278,18 +337,6 @@ impl Module {
     /// Adds what goes with the program, then gives it its name, which marks it as complete.
     fn finish(&self, directory: &Path, partial: &Path) -> Result<()> {
         let program = directory.join(self.name);
-        if self.name == PAUSE.name {
-            fs::copy(partial, &program)?;
-            let image = Image {
-                binary: program.clone(),
-                reference: PAUSE_IMAGE.to_owned(),
-                entrypoint: Vec::new(),
-                sbom: None,
-            };
-            let written = image::write(&image, &archive_of(&program));
-            fs::remove_file(&program)?;
-            written?;
-        }
         if self.name == USUAL.control_plane.name {
             for component in COMPONENTS {
                 let link = directory.join(component);
@@ -301,10 +348,6 @@ impl Module {
         fs::rename(partial, program)?;
         Ok(())
     }
-}
-
-fn archive_of(program: &Path) -> PathBuf {
-    program.with_extension("tar")
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ impl PackageRoot {
         if programs.iter().all(|program| usr.join(program).is_file()) {
             return Ok(Self { root: None });
         }
+        let _lock = cache::lock(name)?;
         let root = cache::directory()?.join(name);
         if !root.join(COMPLETE).is_file() {
             unpack(packages, &root).with_context(|| {

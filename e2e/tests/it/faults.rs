@@ -2,6 +2,7 @@
 
 mod abuse;
 mod disks;
+#[cfg(target_os = "linux")]
 mod full_disk;
 mod histories;
 mod limits;

@@ -8,8 +8,6 @@ use quorate_e2e::progress::Progress;
 use quorate_e2e::shell;
 use quorate_e2e::tools::clients;
 
-use crate::shared;
-
 /// A chart of this checkout.
 pub(crate) fn chart(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts");
@@ -18,7 +16,6 @@ pub(crate) fn chart(name: &str) -> PathBuf {
 
 /// Helm, brought if it is not there; without a cluster that it could reach.
 pub(crate) fn helm() -> Result<Command> {
-    let _shared = shared();
     let mut command = Command::new(clients::helm(&Progress::default())?);
     command.env("KUBECONFIG", "/dev/null");
     Ok(command)

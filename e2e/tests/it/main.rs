@@ -1,13 +1,12 @@
 //! Interop and fault tests with real servers and real clients on loopback.
 //!
 //! They need the server binary (`QUORATE_BIN`, or a release build), Java, Maven, Python and
-//! Chromium; what is missing makes them fail.
+//! Chromium; what is missing makes them fail. `.config/nextest.toml` says which of them run alone.
 
 mod ensemble_chart;
 mod faults;
 mod helm;
 mod interop;
-mod machine;
 mod operator_chart;
 mod operator_scope;
 mod operator_traces;
@@ -16,8 +15,6 @@ mod suites;
 mod twin;
 
 use std::path::Path;
-
-use machine::{alone, shared};
 
 /// Where the binaries of this crate are.
 fn binaries() -> &'static Path {

@@ -8,10 +8,7 @@ use quorate_e2e::suites::report::Comparison;
 use quorate_e2e::suites::result::TestResult;
 use quorate_e2e::suites::{Suite, record, run_one};
 
-use crate::alone;
-
 fn passes_what_apache_passes(suite: Suite) -> Result<()> {
-    let _alone = alone();
     let comparison = Comparison {
         suite: suite.name(),
         apache: record::read(suite.name())?,
@@ -36,7 +33,6 @@ const BY_TLS: &str = "kazoo.tests.test_client.TestSSLClient::test_create";
 
 #[test]
 fn kazoo_comes_by_tls_to_servers_on_the_stores_that_it_made() -> Result<()> {
-    let _alone = alone();
     let progress = Progress::default();
     let only = [BY_TLS.to_owned()];
     let results = run_one(&progress, Suite::Kazoo, Kind::Quorate, Some(&only))?;

@@ -7,8 +7,6 @@ use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::twin::job::{self, Plan};
 
-use crate::alone;
-
 const KINDS: [Kind; 2] = [Kind::Apache, Kind::Quorate];
 
 /// Bounds of a run in continuous integration; `just twin` runs longer.
@@ -17,7 +15,6 @@ const LIMIT: Duration = Duration::from_secs(160);
 
 #[test]
 fn scenarios_have_equal_answers() -> Result<()> {
-    let _alone = alone();
     let count = job::scenarios(&Progress::default(), KINDS, "")?;
     ensure!(count > 50, "only {count} scenarios ran");
     Ok(())
@@ -25,7 +22,6 @@ fn scenarios_have_equal_answers() -> Result<()> {
 
 #[test]
 fn scripts_from_a_seed_have_equal_answers() -> Result<()> {
-    let _alone = alone();
     let plan = Plan {
         kinds: KINDS,
         servers: vec![1, 3],

@@ -132,6 +132,10 @@ fn thresholds_labels_and_addresses_come_from_the_values() {
         "monitoring.rules.runbookBaseUrl=https://w.example/r/",
         "runbook_url: https://w.example/r/ZkNoLeader.md\n",
     );
+    contains(
+        "monitoring.rules.runbookBaseUrl=https://quorate.dev/docs/runbooks",
+        "runbook_url: docs/runbooks/ZkNoLeader.md\n",
+    );
     let without = rules("monitoring.rules.disabled={ZkFsyncSlow}");
     assert!(!without.contains("ZkFsyncSlow") && without.contains("ZkDiskWillFill"));
 }

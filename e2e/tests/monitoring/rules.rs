@@ -105,8 +105,8 @@ fn each_alert_has_its_texts() {
             let text = rule.annotations.get(key).map_or("", String::as_str);
             assert!(!text.is_empty(), "{alert} has no {key}");
         }
-        let page = format!("/docs/runbooks/{alert}.md");
-        assert!(rule.annotations["runbook_url"].ends_with(&page), "{alert}");
+        let page = format!("docs/runbooks/{alert}.md");
+        assert_eq!(rule.annotations["runbook_url"], page);
     }
 }
 

@@ -208,5 +208,14 @@ pub fn template_fingerprint(
     fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &config_hash))
 }
 
+/// The chart's default images are named after `quorate.dev`. This project does not control that host, so such an image
+/// must be on the node already.
+fn pull_policy(image: &str) -> &'static str {
+    match image.starts_with("quorate.dev/") {
+        true => "Never",
+        false => "IfNotPresent",
+    }
+}
+
 #[cfg(test)]
 mod tests;

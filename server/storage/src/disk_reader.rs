@@ -6,13 +6,11 @@
 //! never written, and they read as zeros after a restart, though the second fsync succeeded. So what may be
 //! promised is read with `O_DIRECT`.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Range;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use rustix::fs::OFlags;
 use rustix::io::{pread, retry_on_intr};
 
 /// Offsets, lengths and places in memory are multiples of this: enough for every usual disk.
@@ -45,11 +43,7 @@ impl DiskReader {
     }
 
     fn begin(path: &Path, offset: u64) -> io::Result<Self> {
-        let flags = i32::try_from(OFlags::DIRECT.bits()).unwrap_or(0);
-        let file = OpenOptions::new()
-            .read(true)
-            .custom_flags(flags)
-            .open(path)?;
+        let file = open_uncached(path)?;
         let room = vec![0; CHUNK_LEN + UNIT];
         let aligned = room.as_ptr().align_offset(UNIT).min(UNIT);
         let into_unit = offset % UNIT as u64;
@@ -77,6 +71,21 @@ impl DiskReader {
         self.ready = self.aligned..self.aligned + got;
         Ok(())
     }
+}
+
+#[cfg(target_os = "linux")]
+fn open_uncached(path: &Path) -> io::Result<File> {
+    use rustix::fs::{Mode, OFlags, open};
+    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+    Ok(retry_on_intr(|| open(path, flags, Mode::empty()))?.into())
+}
+
+/// `F_NOCACHE` is the closest that macOS has: it still returns pages that are cached already.
+#[cfg(target_os = "macos")]
+fn open_uncached(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
+    rustix::fs::fcntl_nocache(&file, true)?;
+    Ok(file)
 }
 
 /// How a file system says that it cannot read so.
@@ -136,6 +145,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn what_has_no_disk_is_read_otherwise_and_what_cannot_be_read_is_an_error() {
         let open = |path: &str| DiskReader::open(Path::new(path), 0);
         assert!(open("/proc/self/status").unwrap().is_none());

@@ -2,7 +2,7 @@
 {{- $name := include "quorate-ensemble.name" . }}
 {{- $tls := include "quorate-ensemble.needsTls" . }}
 {{- $server := printf "%s-client.%s.svc:%s" $name .Release.Namespace (ternary "2281" "2181" (not (empty $tls))) }}
-{{- $own := printf "quorate.dev/quorate:%s" .Chart.AppVersion }}
+{{- $own := index (.Chart.Annotations | default dict) "quorate.dev/serverImage" | default (printf "quorate.dev/quorate:%s" .Chart.AppVersion) }}
 {{- $image := .Values.test.image | default .Values.spec.image | default $own }}
 {{- $options := list "cli" "-waitforconnection" "-server" $server }}
 {{- if $tls }}
@@ -53,6 +53,9 @@ spec:
   {{- end }}
     - name: {{ $step.name }}
       image: {{ $image | quote }}
+      {{- if hasPrefix "quorate.dev/" $image }}
+      imagePullPolicy: Never
+      {{- end }}
       args: {{ concat $options $step.words | toJson }}
       env:
         - name: POD_UID

@@ -27,8 +27,8 @@ spec:
       type: RuntimeDefault
   containers:
     - name: check
-      image: {{ include "quorate-operator.image" (list .Values.image $) | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      image: {{ include "quorate-operator.image" (list "image" $) | quote }}
+      imagePullPolicy: {{ include "quorate-operator.pullPolicy" . }}
       args: [check]
       env:
         - name: QUORATE_LEASE

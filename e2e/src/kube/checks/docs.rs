@@ -28,7 +28,7 @@ const OTHER_RELEASE: &str = "zoo";
 const OTHER_NAMESPACE: &str = "zoo-system";
 
 /// The values of Helm that name the images of this checkout.
-const IMAGES: &str = "images.json";
+const IMAGES: &str = "images.yaml";
 
 /// The ensemble of the pages.
 const ENSEMBLE: &str = "orders";
@@ -74,8 +74,6 @@ fn run(bench: &Bench<'_>, wanted: Place) -> Result<String> {
         for name in NAMED {
             kubectl.ensure_namespace(name)?;
         }
-        // The pages install it.
-        install::remove(kubectl)?;
         let outcome = run_all(bench, &place, &blocks, &placeholders);
         let images = place.directory().join(IMAGES);
         install::again(
@@ -102,6 +100,9 @@ fn run_all(
 ) -> Result<()> {
     for block in blocks {
         bench.progress.say(block.at());
+        if block.text.contains("--install quorate ") {
+            install::remove(bench.zke.kubectl)?;
+        }
         place.run(block, placeholders)?;
         if matches!(&block.treatment, Treatment::Run { place, .. } if *place == Place::ClusterLong)
         {

@@ -84,7 +84,7 @@ pub fn run_on_clusters(
     let (passed, others): (Vec<_>, Vec<_>) = choice
         .among(super::LONG_CHECKS)
         .into_iter()
-        .map(|(name, _)| name)
+        .map(|check| check.name)
         .partition(|name| claims.has_passed(name));
     for name in &others {
         println!("not passed: {name}");
@@ -103,6 +103,12 @@ pub fn run_on_clusters(
 }
 
 fn worker(layout: &Layout, choice: &Choice, claims: &Path) -> Result<Command> {
+    let mut choice = choice.clone();
+    choice.claims = Some(claims.to_owned());
+    // Each worker writes its own report.
+    choice.junit = choice
+        .junit
+        .map(|file| file.with_extension(format!("{}.xml", layout.name())));
     let mut command = Command::new("unshare");
     command
         .args([
@@ -113,10 +119,8 @@ fn worker(layout: &Layout, choice: &Choice, claims: &Path) -> Result<Command> {
             "sh",
         ])
         .arg(env::current_exe().context("where is this program?")?)
-        .args(["kube-test", "--long", "--name", layout.name()])
-        .args(["--namespace", &choice.namespace, "--only", &choice.only])
-        .arg("--claims")
-        .arg(claims);
+        .args(["kube-test", "--name", layout.name()])
+        .args(choice.arguments()?);
     Ok(command)
 }
 

@@ -6,11 +6,8 @@ use quorate_e2e::kill_loop;
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 
-use crate::shared;
-
 #[test]
 fn an_ensemble_serves_on_after_garbage_on_all_ports() -> Result<()> {
-    let _shared = shared();
     let plan = garbage::Plan {
         kind: Kind::Quorate,
         frames: 20_000,
@@ -22,7 +19,6 @@ fn an_ensemble_serves_on_after_garbage_on_all_ports() -> Result<()> {
 
 #[test]
 fn one_server_killed_200_times_loses_no_acknowledged_write() -> Result<()> {
-    let _shared = shared();
     let plan = kill_loop::Plan {
         kind: Kind::Quorate,
         servers: 1,
@@ -35,7 +31,6 @@ fn one_server_killed_200_times_loses_no_acknowledged_write() -> Result<()> {
 
 #[test]
 fn three_servers_killed_100_times_lose_no_acknowledged_write() -> Result<()> {
-    let _shared = shared();
     let plan = kill_loop::Plan {
         kind: Kind::Quorate,
         servers: 3,

@@ -4,11 +4,8 @@ use anyhow::Result;
 use quorate_e2e::disk_faults::{self, Arguments};
 use quorate_e2e::progress::Progress;
 
-use crate::shared;
-
 #[test]
 fn a_bad_disk_loses_nothing_and_says_what_to_do() -> Result<()> {
-    let _shared = shared();
     let arguments = Arguments {
         samples: 8,
         short: true,
@@ -19,6 +16,5 @@ fn a_bad_disk_loses_nothing_and_says_what_to_do() -> Result<()> {
 
 #[test]
 fn what_a_failed_fsync_left_in_memory_is_not_promised() -> Result<()> {
-    let _shared = shared();
     disk_faults::failed_fsync(&Progress::default())
 }

@@ -10,8 +10,6 @@ use quorate_e2e::lab::load::Load;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Settings};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 
-use crate::shared;
-
 /// How long it may take to fill the disk, and to notice.
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -46,7 +44,6 @@ impl Drop for SmallDisk {
 
 #[test]
 fn a_full_disk_ends_the_server_and_no_acknowledged_write() -> Result<()> {
-    let _shared = shared();
     // Logs grow in small steps, so that the disk fills with transactions.
     let settings = Settings {
         extra: vec!["preAllocSize=64".to_owned()],
@@ -83,7 +80,6 @@ fn a_full_disk_ends_the_server_and_no_acknowledged_write() -> Result<()> {
 
 #[test]
 fn a_disk_that_is_full_from_the_start_takes_no_write() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = Ensemble::configured(&[Kind::Quorate], &Settings::default())?;
     let server = ensemble.server(1)?;
     let directory = server.data_directory();

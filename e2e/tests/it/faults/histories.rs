@@ -4,11 +4,8 @@ use anyhow::{Result, ensure};
 use quorate_e2e::histories::{self, Arguments};
 use quorate_e2e::progress::Progress;
 
-use crate::shared;
-
 #[test]
 fn histories_are_linearizable() -> Result<()> {
-    let _shared = shared();
     let arguments = Arguments {
         minutes: 3,
         mixes: Vec::new(),

@@ -4,11 +4,8 @@ use anyhow::Result;
 use quorate_e2e::limits::{self, Plan};
 use quorate_e2e::progress::Progress;
 
-use crate::alone;
-
 #[test]
 fn a_small_server_at_all_its_limits_serves_and_forgets() -> Result<()> {
-    let _alone = alone();
     let plan = Plan {
         servers: 1,
         seconds: 12,

@@ -5,25 +5,20 @@ use quorate_e2e::gray::{self, Failure, Role};
 use quorate_e2e::overload;
 use quorate_e2e::progress::Progress;
 
-use crate::alone;
-
 #[test]
 fn no_request_causes_an_election_or_an_exit() -> Result<()> {
-    let _alone = alone();
     let (only, mixed) = (Vec::new(), false);
     overload::run(&Progress::default(), &overload::Plan { only, mixed })
 }
 
 #[test]
 fn a_session_with_a_million_ephemerals_closes_beside_an_apache_server() -> Result<()> {
-    let _alone = alone();
     let (only, mixed) = (vec!["million-ephemerals".to_owned()], true);
     overload::run(&Progress::default(), &overload::Plan { only, mixed })
 }
 
 #[test]
 fn writes_go_on_without_a_sick_leader() -> Result<()> {
-    let _alone = alone();
     let plan = gray::Plan {
         roles: vec![Role::Leader],
         failures: vec![Failure::HungDisk, Failure::QuorumIn, Failure::ElectionIn],

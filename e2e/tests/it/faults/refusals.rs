@@ -9,7 +9,6 @@ use quorate_e2e::faults::snapshot_of;
 use quorate_e2e::peers::{Ensemble, Kind, Server, Settings};
 
 use crate::interop::write_some;
-use crate::shared;
 
 /// How long a server may take to find out that it cannot start.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -50,14 +49,12 @@ fn one_server(extra: &[&str]) -> Result<Ensemble> {
 
 #[test]
 fn a_bad_value_names_the_file_and_the_key() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = one_server(&["syncLimit=many"])?;
     refuses(ensemble.server(1)?, &["zoo.cfg", "syncLimit", "many"])
 }
 
 #[test]
 fn a_missing_myid_names_the_file() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = Ensemble::configured(&[Kind::Quorate; 3], &Settings::default())?;
     let server = ensemble.server(2)?;
     let my_id = server.data_directory().join("myid");
@@ -67,7 +64,6 @@ fn a_missing_myid_names_the_file() -> Result<()> {
 
 #[test]
 fn a_data_directory_of_another_ensemble_is_left_alone() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = one_server(&["quorate.ensembleId=one"])?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
@@ -84,7 +80,6 @@ fn a_data_directory_of_another_ensemble_is_left_alone() -> Result<()> {
 
 #[test]
 fn a_corrupt_snapshot_is_named_with_file_and_offset() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = one_server(&["snapCount=100"])?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;

@@ -11,8 +11,6 @@ use quorate_e2e::peers::client::flags::{EPHEMERAL, PERSISTENT};
 use quorate_e2e::peers::{Client, Ensemble, Kind, Settings, four_letter};
 use serde_json::Value;
 
-use crate::shared;
-
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Most bytes of an answer that are read.
@@ -191,7 +189,6 @@ fn names(answer: &str, separator: char) -> BTreeSet<&str> {
 
 #[test]
 fn words_and_commands_are_answered_as_apache_answers_them() -> Result<()> {
-    let _shared = shared();
     let (apache_words, apache_http) = ask_all(Kind::Apache)?;
     let (our_words, our_http) = ask_all(Kind::Quorate)?;
     let mut different = Vec::new();

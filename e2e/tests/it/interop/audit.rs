@@ -11,7 +11,6 @@ use zk_wire::client::{MultiOp, Request};
 use zk_wire::{Acl, Id};
 
 use super::{LIMIT, SEQUENTIAL};
-use crate::shared;
 
 /// What Apache calls the end of an ephemeral.
 const EPHEMERAL_GONE: &str = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
@@ -173,7 +172,6 @@ fn plain(line: &str) -> String {
 
 #[test]
 fn audit_lines_are_those_of_apache() -> Result<()> {
-    let _shared = shared();
     let theirs = lines(Kind::Apache)?;
     let ours = lines(Kind::Quorate)?;
     let (logins, ours): (Vec<String>, Vec<String>) = ours

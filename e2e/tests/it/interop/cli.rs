@@ -10,8 +10,6 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use quorate_e2e::peers::{Ensemble, Kind, Settings, apache, quorate};
 
-use crate::shared;
-
 /// Printed between two commands, to tell their outputs apart.
 const MARK: &str = "printwatches";
 const MARK_OUTPUT: &str = "printwatches is on";
@@ -289,7 +287,6 @@ fn address(ensemble: &Ensemble) -> Result<SocketAddr> {
 
 #[test]
 fn our_cli_prints_what_zkcli_prints() -> Result<()> {
-    let _shared = shared();
     let directory = tempfile::tempdir()?;
     let (theirs_log, ours_log) = (
         directory.path().join("zkcli.log"),
@@ -316,7 +313,6 @@ fn our_cli_prints_what_zkcli_prints() -> Result<()> {
 
 #[test]
 fn one_command_ends_with_the_code_of_zkcli() -> Result<()> {
-    let _shared = shared();
     let ensemble = server()?;
     let address = address(&ensemble)?;
     for words in [

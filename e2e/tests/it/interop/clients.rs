@@ -4,10 +4,9 @@ use anyhow::Result;
 use quorate_e2e::peers::{Ensemble, Kind, Settings, programs};
 
 use super::{equal_trees, write_some};
-use crate::{binaries, shared};
+use crate::binaries;
 
 fn clients_work_on(servers: usize) -> Result<()> {
-    let _shared = shared();
     let ensemble = Ensemble::start(Kind::Quorate, servers, &Settings::default())?;
     let outcomes = programs::run_all(binaries(), &ensemble.connect_string())?;
     assert_eq!(outcomes.len(), 3);
@@ -26,7 +25,6 @@ fn clients_work_on_three_servers() -> Result<()> {
 
 #[test]
 fn data_is_the_same_on_every_server() -> Result<()> {
-    let _shared = shared();
     let ensemble = Ensemble::start(Kind::Quorate, 3, &Settings::default())?;
     for (n, address) in ensemble.addresses().into_iter().enumerate() {
         write_some(address, &format!("/from-{n}"))?;

@@ -4,12 +4,10 @@ use anyhow::Result;
 use quorate_e2e::peers::{Ensemble, Kind, Settings, tree};
 
 use super::{equal_trees, write_some};
-use crate::shared;
 
 /// Lets `from` write, `to` read and write on, and `from` read again; snapshots are frequent, so
 /// that logs and snapshots both matter.
 fn transfer(from: Kind, to: Kind, servers: usize) -> Result<()> {
-    let _shared = shared();
     let settings = Settings {
         extra: vec!["snapCount=100".to_owned()],
         ..Settings::default()

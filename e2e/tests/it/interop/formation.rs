@@ -18,7 +18,6 @@ use quorate_e2e::peers::{Client, Process, four_letter, ports, quorate, wait_for}
 use serde_json::{Value, json};
 
 use super::LIMIT;
-use crate::shared;
 
 /// How long a server is watched that must not come to serve.
 const WATCHED: Duration = Duration::from_secs(4);
@@ -327,7 +326,6 @@ fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn servers_form_join_leave_and_lose_their_disks() -> Result<()> {
-    let _shared = shared();
     let mut place = Place::new()?;
     place.formed()?;
     place.write(1, "/formed")?;
@@ -402,7 +400,6 @@ fn servers_form_join_leave_and_lose_their_disks() -> Result<()> {
 
 #[test]
 fn a_retired_majority_does_not_come_back() -> Result<()> {
-    let _shared = shared();
     let mut place = Place::new()?;
     place.formed()?;
     place.write(1, "/of-three")?;

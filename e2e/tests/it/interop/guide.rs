@@ -19,7 +19,6 @@ use self::doors::Doors;
 use self::forms::{Form, Outcome};
 use self::here::Here;
 use self::shared::Shared;
-use crate::alone;
 
 /// How long a server may take to serve, to look for others, or to end.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -117,7 +116,6 @@ fn check(kind: Kind, form: &Form, shared: &Shared) -> Result<()> {
 
 #[test]
 fn what_the_guides_write_comes_to_the_same() -> Result<()> {
-    let _alone = alone();
     let shared = Shared::prepare()?;
     let tries: Vec<(Kind, &Form)> = forms::all()
         .flat_map(|form| [(Kind::Apache, form), (Kind::Quorate, form)])

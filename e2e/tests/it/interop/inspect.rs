@@ -8,7 +8,6 @@ use anyhow::{Context, Result, ensure};
 use quorate_e2e::peers::{Ensemble, Kind, Settings, apache, quorate};
 
 use super::write_some;
-use crate::shared;
 
 fn apache_tool(class: &str, arguments: &[&str], file: &Path) -> Result<String> {
     let logback = apache::java_sources().join("logback.xml");
@@ -63,7 +62,6 @@ fn nodes(text: &str) -> BTreeSet<String> {
 }
 
 fn files_read_alike(kind: Kind) -> Result<()> {
-    let _shared = shared();
     let settings = Settings {
         extra: vec!["snapCount=100".to_owned()],
         ..Settings::default()

@@ -10,7 +10,6 @@ use quorate_e2e::peers::kdc::{Clock, Kdc};
 use quorate_e2e::peers::{Ensemble, Kind, Settings, programs, wait_for};
 
 use super::turns;
-use crate::shared;
 
 const REALM: &str = "EXAMPLE.COM";
 
@@ -137,7 +136,6 @@ fn run(command: &mut Command) -> Result<()> {
 
 #[test]
 fn clients_are_who_their_tickets_say() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start(&[])?;
     let tickets = setup.kdc.log_in("alice", Clock::Right, "10h")?;
     let alice = format!("alice@{REALM}");
@@ -156,7 +154,6 @@ fn clients_are_who_their_tickets_say() -> Result<()> {
 
 #[test]
 fn names_are_made_by_apaches_rules() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start(&[
         "kerberos.removeHostFromPrincipal=true",
         "kerberos.removeRealmFromPrincipal=true",
@@ -170,7 +167,6 @@ fn names_are_made_by_apaches_rules() -> Result<()> {
 
 #[test]
 fn who_is_late_or_from_elsewhere_is_refused_and_the_log_says_why() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start(&[])?;
     let expired = setup.kdc.log_in("alice", Clock::Slow, "10m")?;
     setup.kazoo(Clock::Slow, &expired, &["refused"])?;
@@ -196,7 +192,6 @@ const MEMBER: &str = "zkquorum/127.0.0.1";
 
 #[test]
 fn apache_and_quorate_show_each_other_tickets() -> Result<()> {
-    let _shared = shared();
     let kdc = Kdc::start(REALM)?;
     let keytab = kdc.principal(MEMBER)?;
     let jaas = kdc.file("servers.jaas");

@@ -4,8 +4,6 @@ use anyhow::Result;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::transfers::{self, Plan};
 
-use crate::alone;
-
 const SHORT: Plan = Plan {
     servers: 3,
     sessions: 40,
@@ -20,13 +18,11 @@ const SHORT: Plan = Plan {
 
 #[test]
 fn nobody_notices_a_change_of_leaders() -> Result<()> {
-    let _alone = alone();
     transfers::run(&Progress::default(), &SHORT)
 }
 
 #[test]
 fn nobody_notices_that_an_apache_server_leads_next() -> Result<()> {
-    let _alone = alone();
     let plan = Plan {
         apache: 1,
         programs: 0,

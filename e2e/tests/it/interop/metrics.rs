@@ -12,7 +12,6 @@ use zk_wire::client::{ReadOp, Request};
 
 use super::admin::get;
 use super::{LIMIT, write_some};
-use crate::shared;
 
 /// What is not counted here (docs/metrics.md): what Apache has for each learner.
 fn is_absent(name: &str) -> bool {
@@ -91,7 +90,6 @@ fn shown_by(kind: Kind) -> Result<[BTreeSet<String>; 2]> {
 
 #[test]
 fn the_metrics_of_apache_are_there_under_their_names() -> Result<()> {
-    let _shared = shared();
     let theirs = shown_by(Kind::Apache)?;
     let ours = shown_by(Kind::Quorate)?;
     for (role, (theirs, ours)) in ["leader", "follower"]
@@ -197,7 +195,6 @@ fn of_namespaces(kind: Kind) -> Result<BTreeMap<String, String>> {
 
 #[test]
 fn namespaces_and_quotas_are_counted_as_apache_counts_them() -> Result<()> {
-    let _shared = shared();
     let mut theirs = of_namespaces(Kind::Apache)?;
     let ours = of_namespaces(Kind::Quorate)?;
     // They keep what they counted of a namespace whose node is deleted.
@@ -236,7 +233,6 @@ fn lag_of(admin: SocketAddr, id: u8) -> Result<[f64; 3]> {
 #[test]
 fn a_leader_knows_how_far_apaches_learners_are() -> Result<()> {
     const OBSERVER: u8 = 4;
-    let _shared = shared();
     let settings = Settings {
         in_memory: true,
         ..Settings::default()

@@ -9,7 +9,6 @@ use quorate_e2e::peers::ensemble::START_LIMIT;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Server, Settings, admin, wait_for};
 
 use super::LIMIT;
-use crate::shared;
 
 /// New servers for the first `count` of the old ones.
 fn new_servers(old: &Ensemble, count: usize) -> Result<Ensemble> {
@@ -60,7 +59,6 @@ fn move_vote(old: &mut Ensemble, new: &mut Ensemble, id: u8) -> Result<()> {
 
 #[test]
 fn votes_move_to_new_servers_and_back_with_sessions() -> Result<()> {
-    let _shared = shared();
     let mut old = Ensemble::start(Kind::Apache, 3, &Settings::default())?;
     let mut new = new_servers(&old, 3)?;
     new.wait_serving()?;
@@ -106,7 +104,6 @@ fn votes_move_to_new_servers_and_back_with_sessions() -> Result<()> {
 
 #[test]
 fn a_server_that_knows_too_few_voters_takes_no_vote() -> Result<()> {
-    let _shared = shared();
     let mut old = Ensemble::configured(&[Kind::Quorate; 4], &Settings::default())?;
     // The new servers find only a leader that they know.
     for id in 1..=3 {

@@ -8,12 +8,10 @@ use quorate_e2e::peers::{Ensemble, Kind, Settings};
 use quorate_e2e::progress::Progress;
 
 use super::{equal_trees, write_some};
-use crate::shared;
 
 /// Starts a mixed ensemble in which server 3 leads: of two servers with equal histories the higher
 /// id wins, and neither has a quorum without the other. Server 2 joins them.
 fn mixed(kinds: &[Kind], leads: Kind) -> Result<()> {
-    let _shared = shared();
     let mut ensemble = Ensemble::configured(kinds, &Settings::default())?;
     for id in [1, 3] {
         ensemble.server(id)?.start()?;
@@ -59,7 +57,6 @@ fn quorate_follows_apache_leaders() -> Result<()> {
 /// Servers with two addresses each, one of Apache's among them as leader and then as follower.
 #[test]
 fn servers_have_several_addresses() -> Result<()> {
-    let _shared = shared();
     let settings = Settings {
         // Apache reads server lines by the property, and chooses the election protocol by the line.
         extra: vec!["multiAddress.enabled=true".into()],
@@ -99,7 +96,6 @@ fn servers_have_several_addresses() -> Result<()> {
 /// root. All mixes and the whole scenario: `quorate-e2e mixed`.
 #[test]
 fn mixed_ensembles_lose_nothing() -> Result<()> {
-    let _shared = shared();
     mixed::run(
         &Progress::default(),
         &mixed::Arguments {

@@ -8,7 +8,6 @@ use quorate_e2e::peers::ensemble::START_LIMIT;
 use quorate_e2e::peers::{Ensemble, Kind, Settings, four_letter, ports, wait_for};
 
 use super::{equal_trees, write_some};
-use crate::shared;
 
 /// Voters; the rest of the servers observe.
 const VOTERS: u8 = 3;
@@ -39,7 +38,6 @@ fn write_again(address: SocketAddr, root: &str) -> Result<()> {
 }
 
 fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
-    let _shared = shared();
     let settings = Settings {
         extra: vec![format!("observerMasterPort={}", ports::free()?)],
         ..Settings::default()

@@ -13,7 +13,6 @@ use tempfile::TempDir;
 
 use super::tls::Authority;
 use super::{equal_trees, turns, write_some};
-use crate::shared;
 
 const KINDS: [Kind; 3] = [Kind::Apache, Kind::Quorate, Kind::Quorate];
 
@@ -60,7 +59,6 @@ impl Keys {
 
 #[test]
 fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
-    let _shared = shared();
     let keys = Keys::make()?;
     let mut ensemble = Ensemble::configured(&KINDS, &keys.settings(&["sslQuorum"]))?;
     ensemble.start_all()?;
@@ -93,7 +91,6 @@ fn apache_and_quorate_speak_tls_with_each_other() -> Result<()> {
 /// As Apache's guide says: all take both, then all dial with TLS, then nobody takes plain.
 #[test]
 fn an_ensemble_moves_to_tls_one_server_at_a_time() -> Result<()> {
-    let _shared = shared();
     let keys = Keys::make()?;
     let mut ensemble = Ensemble::configured(&KINDS, &Settings::default())?;
     ensemble.start_all()?;
@@ -121,7 +118,6 @@ fn an_ensemble_moves_to_tls_one_server_at_a_time() -> Result<()> {
 
 #[test]
 fn each_certificate_is_accepted_or_refused_with_its_cause() -> Result<()> {
-    let _shared = shared();
     certificates::run(
         &Progress::default(),
         &Plan {
@@ -133,7 +129,6 @@ fn each_certificate_is_accepted_or_refused_with_its_cause() -> Result<()> {
 
 #[test]
 fn apache_judges_old_certificates_and_keys_alike() -> Result<()> {
-    let _shared = shared();
     let only = ["common name of version 1", "PBES1 with 3DES"]
         .map(str::to_owned)
         .into();
@@ -154,7 +149,6 @@ QuorumLearner {
 
 #[test]
 fn apache_and_quorate_prove_to_each_other_who_they_are() -> Result<()> {
-    let _shared = shared();
     let directory = tempfile::tempdir()?;
     let jaas = directory.path().join("jaas.conf");
     fs::write(&jaas, JAAS)?;

@@ -15,7 +15,6 @@ use zk_wire::client::request::ReconfigRequest;
 
 use super::cli::{ours, zkcli};
 use super::{LIMIT, equal_trees, write_some};
-use crate::shared;
 
 /// How long a change of roles may take on a busy machine.
 const SETTLE: Duration = Duration::from_secs(60);
@@ -89,7 +88,6 @@ fn wait_modes(ensemble: &mut Ensemble, wanted: &[(u8, &[&str])]) -> Result<()> {
 /// A server of the other kind joins three, gets a vote, loses it and gets it back; then the leader
 /// goes. In the end all have the same tree and the same members.
 fn joins_and_outlives_the_leader(three: Kind, fourth: Kind) -> Result<()> {
-    let _shared = shared();
     let mut ensemble = configured(&[three, three, three, fourth])?;
     for id in 1..=3 {
         ensemble.server(id)?.start()?;
@@ -164,7 +162,6 @@ fn run(mut command: Command) -> Result<String> {
 
 #[test]
 fn kazoo_zkcli_and_our_cli_change_our_members() -> Result<()> {
-    let _shared = shared();
     let super_user = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
     let settings = Settings {
         extra: vec![super_user.to_owned()],
@@ -224,7 +221,6 @@ fn our_server_joins_apaches_and_outlives_the_leader() -> Result<()> {
 /// The whole matrix: `quorate-e2e reconfig-matrix`.
 #[test]
 fn one_becomes_five_and_one_again_and_leaders_are_lost_meanwhile() -> Result<()> {
-    let _shared = shared();
     for (mix, losses) in [("qqqqq", 2), ("aqaqa", 0)] {
         let arguments = matrix::Arguments {
             mixes: vec![mix.parse()?],

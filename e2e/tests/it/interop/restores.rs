@@ -8,11 +8,9 @@ use zk_wire::Acl;
 use zk_wire::client::Request;
 
 use super::{LIMIT, SEQUENTIAL, equal_trees, write_some};
-use crate::shared;
 
 #[test]
 fn apache_followers_apply_a_subtree_that_is_restored_from_apaches_files() -> Result<()> {
-    let _shared = shared();
     let mut old = Ensemble::start(Kind::Apache, 1, &Settings::default())?;
     let old = old.server(1)?;
     write_some(old.client_address(), "/a")?;

@@ -12,8 +12,6 @@ use zk_wire::Acl;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{ConnectResponse, MultiOp, Request};
 
-use crate::shared;
-
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// What happened, one line each.
@@ -31,7 +29,6 @@ fn settings(extra: &[&str], properties: &[&str]) -> Settings {
 
 /// Tells the scenario with servers of both kinds.
 fn same(settings: &Settings, tell: fn(&mut Ensemble) -> Result<Scenario>) -> Result<Scenario> {
-    let _shared = shared();
     let mut scenarios = Vec::new();
     for kind in [Kind::Apache, Kind::Quorate] {
         let mut ensemble = Ensemble::start(kind, 3, settings)?;

@@ -11,7 +11,6 @@ use quorate_e2e::shell;
 
 use super::tls::Authority;
 use super::{equal_trees, write_some};
-use crate::shared;
 
 const PASSWORD: &str = "changeit";
 
@@ -61,7 +60,6 @@ fn trusted(directory: &Path, authority: &Authority) -> Result<()> {
 
 #[test]
 fn the_java_client_and_our_server_live_on_stores_of_java() -> Result<()> {
-    let _shared = shared();
     let directory = tempfile::tempdir()?;
     let at = directory.path();
     let authority = Authority::new("authority")?;
@@ -95,7 +93,6 @@ fn the_java_client_and_our_server_live_on_stores_of_java() -> Result<()> {
 
 #[test]
 fn apache_and_quorate_are_one_ensemble_on_stores_of_java() -> Result<()> {
-    let _shared = shared();
     let directory = tempfile::tempdir()?;
     let at = directory.path();
     let authority = Authority::new("authority of servers")?;

@@ -14,8 +14,6 @@ use rcgen::{
 };
 use tempfile::TempDir;
 
-use crate::shared;
-
 /// How long the server may take to notice new files, or to log a refusal.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
@@ -151,7 +149,6 @@ fn replace(path: &Path, text: &str) -> Result<()> {
 
 #[test]
 fn clients_are_who_their_certificates_say() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start()?;
     fs::write(
         setup.file("alice.pem"),
@@ -178,7 +175,6 @@ fn clients_are_who_their_certificates_say() -> Result<()> {
 
 #[test]
 fn bad_certificates_are_refused_and_the_log_says_why() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start()?;
     let stranger = Authority::new("other authority")?;
     fs::write(
@@ -248,7 +244,6 @@ impl Load {
 
 #[test]
 fn certificates_and_authorities_are_renewed_while_clients_write() -> Result<()> {
-    let _shared = shared();
     let mut setup = Setup::start()?;
     fs::write(
         setup.file("alice.pem"),

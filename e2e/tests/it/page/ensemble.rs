@@ -11,7 +11,6 @@ use quorate_e2e::peers::{Client, Ensemble, Kind, Settings, admin, wait_for};
 use serde_json::{Value, json};
 
 use super::{LIMIT, SESSION, check_quiet, check_width, long_sessions, open};
-use crate::shared;
 
 /// A change of leaders is on the page this long after it is in the server.
 const SOON: Duration = Duration::from_secs(3);
@@ -58,7 +57,6 @@ fn wait_role(address: SocketAddr, role: &str) -> Result<()> {
 
 #[test]
 fn the_page_is_right_while_leaders_change() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = start()?;
     let leader = ensemble.leader()?;
     let mut client = Client::connect(ensemble.server(leader)?.client_address(), LIMIT)?;
@@ -107,7 +105,6 @@ fn the_page_is_right_while_leaders_change() -> Result<()> {
 
 #[test]
 fn a_leader_with_clients_on_a_screen_of_any_width() -> Result<()> {
-    let _shared = shared();
     let mut ensemble = start()?;
     let leader = ensemble.leader()?;
     let server = ensemble.server(leader)?;

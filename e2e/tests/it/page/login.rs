@@ -5,11 +5,9 @@ use quorate_e2e::browser::Browser;
 use quorate_e2e::peers::client::flags::PERSISTENT;
 
 use super::{alone_with, check_quiet, get, log_in, open};
-use crate::shared;
 
 #[test]
 fn where_a_login_is_required_nothing_is_shown_without() -> Result<()> {
-    let _shared = shared();
     let lines = [
         "quorate.page.login=required",
         "quorate.ensembleId=secret-name",
@@ -86,7 +84,6 @@ fn where_a_login_is_required_nothing_is_shown_without() -> Result<()> {
 
 #[test]
 fn the_page_keeps_to_itself() -> Result<()> {
-    let _shared = shared();
     let (_ensemble, _client, admin) = alone_with(&[])?;
     for path in [
         "/ui",

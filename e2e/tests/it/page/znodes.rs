@@ -12,7 +12,6 @@ use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
 use super::{alone_with, check_quiet, check_width, log_in, open};
-use crate::shared;
 
 const HOSTILE_NAME: &str = "<img src=x onerror=document.title='hacked'>";
 const HOSTILE_DATA: &str = "<script>document.title='hacked'</script>";
@@ -57,7 +56,6 @@ fn fill(client: &mut Client) -> Result<()> {
 
 #[test]
 fn acls_hold() -> Result<()> {
-    let _shared = shared();
     let (_ensemble, mut client, admin) = alone_with(&[])?;
     fill(&mut client)?;
     let browser = Browser::start()?;
@@ -94,7 +92,6 @@ fn acls_hold() -> Result<()> {
 
 #[test]
 fn names_and_data_are_text_whatever_they_are() -> Result<()> {
-    let _shared = shared();
     let (_ensemble, mut client, admin) = alone_with(&[])?;
     fill(&mut client)?;
     let browser = Browser::start()?;
@@ -129,7 +126,6 @@ fn names_and_data_are_text_whatever_they_are() -> Result<()> {
 
 #[test]
 fn a_keyboard_is_enough() -> Result<()> {
-    let _shared = shared();
     let (_ensemble, mut client, admin) = alone_with(&[])?;
     client.create("/a", b"found without a mouse", PERSISTENT)?;
     let browser = Browser::start()?;

@@ -177,7 +177,7 @@ fn container(
     }
     Container {
         image: Some(ensemble.image.clone()),
-        image_pull_policy: Some("IfNotPresent".to_owned()),
+        image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args),
         env_from: store.credentials.as_ref().map(|secret| {
             vec![EnvFromSource {

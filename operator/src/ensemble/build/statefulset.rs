@@ -191,7 +191,7 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
     Container {
         name: SERVER_CONTAINER.to_owned(),
         image: Some(ensemble.image.clone()),
-        image_pull_policy: Some("IfNotPresent".to_owned()),
+        image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args.collect()),
         env: Some(vec![pod_name("POD_NAME")]),
         ports: Some(container_ports(ensemble, servers)),

@@ -37,6 +37,15 @@ fn build_of(ensemble: &ValidatedEnsemble) -> Resources {
 }
 
 #[test]
+fn images_under_the_placeholder_host_are_never_pulled() {
+    assert_eq!(pull_policy("quorate.dev/quorate:0.1.0"), "Never");
+    assert_eq!(
+        pull_policy("quorate.dev.example.com/quorate:0.1.0"),
+        "IfNotPresent"
+    );
+}
+
+#[test]
 fn zoo_cfg_is_as_written_here() {
     let mut ensemble = valid(3);
     ensemble

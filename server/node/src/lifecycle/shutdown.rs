@@ -55,7 +55,15 @@ pub enum Ending {
 pub fn again() -> std::io::Error {
     info!("starting again");
     let mut arguments = std::env::args_os();
-    let mut command = Command::new("/proc/self/exe");
+    // On Linux this path names the running binary even if its file has been replaced.
+    let program = match cfg!(target_os = "linux") {
+        true => Ok("/proc/self/exe".into()),
+        false => std::env::current_exe(),
+    };
+    let mut command = match program {
+        Ok(program) => Command::new(program),
+        Err(error) => return error,
+    };
     if let Some(name) = arguments.next() {
         command.arg0(name);
     }

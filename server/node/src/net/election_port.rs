@@ -26,7 +26,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -217,11 +216,8 @@ impl ElectionPort {
     /// Options of a connection with another server.
     fn between_servers(&self, stream: &TcpStream) -> io::Result<()> {
         between_servers(stream)?;
-        let Some(silence_max) = self.silence_max else {
-            return Ok(());
-        };
-        let ms = u32::try_from(silence_max.as_millis()).unwrap_or(u32::MAX);
-        Ok(set_tcp_user_timeout(stream, ms)?)
+        self.silence_max
+            .map_or(Ok(()), |limit| limit_unacknowledged(stream, limit))
     }
 
     fn initial_message(&self) -> InitialMessage {
@@ -248,6 +244,19 @@ fn said_addresses(hello: &InitialMessage) -> Vec<HostPort> {
     };
     let said = hello.addresses.iter().filter_map(address);
     said.take(ADDRESSES_MAX).collect()
+}
+
+/// Closes the connection when sent data stays unacknowledged for `limit` (`TCP_USER_TIMEOUT`).
+#[cfg(target_os = "linux")]
+fn limit_unacknowledged(stream: &TcpStream, limit: Duration) -> io::Result<()> {
+    let ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
+    Ok(rustix::net::sockopt::set_tcp_user_timeout(stream, ms)?)
+}
+
+/// Other systems lack `TCP_USER_TIMEOUT`, and close such a connection after their own retransmission timeout.
+#[cfg(not(target_os = "linux"))]
+fn limit_unacknowledged(_: &TcpStream, _: Duration) -> io::Result<()> {
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -24,17 +25,22 @@ pub(crate) struct Server {
 ///
 /// They lie below 32768, where outgoing ports begin on Linux: a port that the system chose could
 /// be taken again by a connection of another test before its server binds it.
+/// Tests run as separate processes, so each reserves blocks of ports by listening on the first port of the block.
 pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Another run of the tests beside this one begins elsewhere.
-    let first = 10_000 + u16::try_from(std::process::id() % 100).unwrap() * 100;
+    static BLOCKS: Mutex<Vec<(TcpListener, Range<u16>)>> = Mutex::new(Vec::new());
+    let listen = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
+    let mut blocks = BLOCKS.lock().unwrap();
     [(); N].map(|()| {
         loop {
-            let port = first + NEXT.fetch_add(1, Ordering::Relaxed);
-            assert!(port < 32_768, "no free port from {first} on");
-            if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            let newest = blocks.last_mut().map(|(_, unused)| unused);
+            if let Some(port) = newest.and_then(|ports| ports.find(|port| listen(*port).is_some()))
+            {
                 break port;
             }
+            let start = u16::try_from(std::process::id() % 200).unwrap();
+            let mut firsts = (0..200).map(|step| 12_000 + (start + step) % 200 * 100);
+            let block = firsts.find_map(|first| Some((listen(first)?, first + 1..first + 100)));
+            blocks.push(block.expect("a free block of ports"));
         }
     })
 }

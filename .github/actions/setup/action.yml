@@ -1,0 +1,15 @@
+name: Set up
+description: Installs micromamba, and restores the cache of ./run
+runs:
+  using: composite
+  steps:
+    - uses: mamba-org/setup-micromamba@v2
+    - name: Name the cache and the programs for root
+      shell: bash
+      run: |
+        sudo ln -sf "$(command -v micromamba)" /usr/local/bin/micromamba
+        echo "QUORATE_CACHE=/var/tmp/quorate" >>"$GITHUB_ENV"
+    - uses: actions/cache@v4
+      with:
+        path: /var/tmp/quorate
+        key: ${{ github.workflow }}-${{ github.job }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}

@@ -1,0 +1,30 @@
+name: Test
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      # The cluster and the fault tests need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ./run test
+      - if: always()
+        run: sudo chown -R "$USER" "$QUORATE_CACHE"
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: junit-quick
+          path: |
+            target/nextest/*/junit.xml
+            /var/tmp/quorate/target/*junit*.xml

@@ -1,0 +1,78 @@
+//! Every figure of every round, for programs.
+
+use std::collections::BTreeMap;
+use std::env;
+
+use anyhow::Result;
+use serde::Serialize;
+
+use crate::Run;
+use crate::figure::Chart;
+use crate::options::Scenario;
+use quorate_e2e::peers::apache;
+
+#[derive(Serialize)]
+struct Document<'a> {
+    apache: &'static str,
+    /// The words of the command line.
+    arguments: Vec<String>,
+    runs: Vec<Entry<'a>>,
+}
+
+#[derive(Serialize)]
+struct Entry<'a> {
+    scenario: Scenario,
+    servers: usize,
+    case: &'a str,
+    kind: &'static str,
+    round: usize,
+    figures: BTreeMap<&'static str, f64>,
+    charts: &'a [Chart],
+}
+
+/// Writes the document.
+///
+/// # Errors
+/// When a figure is no number.
+pub fn text(runs: &[Run]) -> Result<String> {
+    let runs = runs.iter().map(|run| Entry {
+        scenario: run.scenario,
+        servers: run.servers,
+        case: &run.outcome.case,
+        kind: run.kind.name(),
+        round: run.round,
+        figures: run
+            .outcome
+            .figures
+            .iter()
+            .map(|(figure, value)| (figure.key(), *value))
+            .collect(),
+        charts: &run.outcome.charts,
+    });
+    let document = Document {
+        apache: apache::VERSION,
+        arguments: env::args().skip(1).collect(),
+        runs: runs.collect(),
+    };
+    Ok(serde_json::to_string_pretty(&document)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::summary::tests::run;
+    use super::*;
+    use quorate_e2e::peers::Kind;
+
+    #[test]
+    fn each_round_has_its_figures_and_its_lines() {
+        let text = text(&[run(Kind::Quorate, 2, 250.0)]).unwrap();
+        let document: serde_json::Value = serde_json::from_str(&text).unwrap();
+        let run = &document["runs"][0];
+        assert_eq!(
+            (&run["scenario"], &run["round"]),
+            (&"set".into(), &2.into())
+        );
+        assert_eq!(run["figures"]["requests_per_second"], 250.0);
+        assert_eq!(run["charts"][0]["lines"][0]["points"][1][1], 500.0);
+    }
+}

@@ -1,0 +1,151 @@
+//! The rounds of each case together: medians, and the round that is nearest to them.
+
+use crate::Run;
+use crate::figure::{Figure, Figures, median};
+use crate::options::Scenario;
+use quorate_e2e::peers::Kind;
+
+/// One case, with what each kind of server did.
+#[derive(Debug)]
+pub struct Summary<'a> {
+    /// What was measured.
+    pub scenario: Scenario,
+    /// Size of the ensemble.
+    pub servers: usize,
+    /// What exactly.
+    pub case: &'a str,
+    /// The kinds in the order of their turns.
+    pub kinds: Vec<Rounds<'a>>,
+}
+
+/// What one kind of server did.
+#[derive(Debug)]
+pub struct Rounds<'a> {
+    /// Its kind.
+    pub kind: Kind,
+    /// The median of each figure.
+    pub medians: Figures,
+    /// The round whose first figure is nearest to the median.
+    pub typical: &'a Run,
+}
+
+impl Rounds<'_> {
+    /// The median of a figure, if it was measured.
+    #[must_use]
+    pub fn median(&self, figure: Figure) -> Option<f64> {
+        let found = self.medians.iter().find(|(of, _)| *of == figure);
+        found.map(|(_, value)| *value)
+    }
+}
+
+/// Puts together what belongs together, in the order in which it was measured.
+#[must_use]
+pub fn of(runs: &[Run]) -> Vec<Summary<'_>> {
+    let mut summaries: Vec<Summary<'_>> = Vec::new();
+    for run in runs {
+        let case = run.outcome.case.as_str();
+        let same = |summary: &Summary<'_>| {
+            (summary.scenario, summary.servers, summary.case) == (run.scenario, run.servers, case)
+        };
+        let at = summaries.iter().position(same).unwrap_or_else(|| {
+            summaries.push(Summary {
+                scenario: run.scenario,
+                servers: run.servers,
+                case,
+                kinds: Vec::new(),
+            });
+            summaries.len() - 1
+        });
+        let Some(summary) = summaries.get_mut(at) else {
+            continue;
+        };
+        if summary.kinds.iter().all(|rounds| rounds.kind != run.kind) {
+            let own = runs.iter().filter(|other| {
+                let place = (other.scenario, other.servers, other.kind);
+                place == (run.scenario, run.servers, run.kind) && other.outcome.case == case
+            });
+            summary.kinds.push(rounds(run, &own.collect::<Vec<_>>()));
+        }
+    }
+    summaries
+}
+
+fn rounds<'a>(first: &'a Run, all: &[&'a Run]) -> Rounds<'a> {
+    let values = |figure: Figure| -> Vec<f64> {
+        let figures = all.iter().flat_map(|run| &run.outcome.figures);
+        let own = figures.filter(|(of, _)| *of == figure);
+        own.map(|(_, value)| *value).collect()
+    };
+    let figures = first.outcome.figures.iter();
+    let medians: Figures = figures
+        .map(|(figure, _)| (*figure, median(&values(*figure))))
+        .collect();
+    let middle = medians.first().map_or(0.0, |(_, value)| *value);
+    let distance = |run: &&&Run| {
+        let value = run.outcome.figures.first();
+        value.map_or(0.0, |(_, value)| (value - middle).abs())
+    };
+    let nearest = all
+        .iter()
+        .min_by(|a, b| distance(a).total_cmp(&distance(b)));
+    Rounds {
+        kind: first.kind,
+        medians,
+        typical: nearest.copied().unwrap_or(first),
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::figure::{Chart, Line, Outcome};
+
+    pub(in super::super) fn run(kind: Kind, round: usize, rate: f64) -> Run {
+        let points = vec![(0.0, rate), (1.0, 2.0 * rate)];
+        Run {
+            scenario: Scenario::Set,
+            servers: 3,
+            kind,
+            round,
+            outcome: Outcome {
+                case: "10 x 1".into(),
+                figures: vec![(Figure::Rate, rate), (Figure::Snapshots, 0.0)],
+                charts: vec![Chart {
+                    name: "latency",
+                    x: "seconds",
+                    y: "ms",
+                    logarithmic: true,
+                    lines: vec![Line {
+                        name: "max",
+                        points,
+                    }],
+                }],
+            },
+        }
+    }
+
+    #[test]
+    fn each_kind_has_its_medians_and_its_typical_round() {
+        let runs = [
+            run(Kind::Apache, 1, 100.0),
+            run(Kind::Quorate, 1, 900.0),
+            run(Kind::Apache, 2, 300.0),
+            run(Kind::Quorate, 2, 200.0),
+            run(Kind::Apache, 3, 110.0),
+            run(Kind::Quorate, 3, 500.0),
+        ];
+        let summaries = of(&runs);
+        let [summary] = &summaries[..] else {
+            panic!("{summaries:?}");
+        };
+        let seen = summary.kinds.iter().map(|rounds| {
+            let rate = rounds.median(Figure::Rate).unwrap();
+            (rounds.kind, rate.to_string(), rounds.typical.round)
+        });
+        let expected = [
+            (Kind::Apache, "110".to_owned(), 3),
+            (Kind::Quorate, "500".to_owned(), 3),
+        ];
+        assert_eq!(seen.collect::<Vec<_>>(), expected);
+    }
+}

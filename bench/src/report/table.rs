@@ -1,0 +1,164 @@
+//! The medians as tables in Markdown, one for each scenario, that can be read as they are.
+
+use std::thread;
+
+use super::summary::Summary;
+use crate::figure::{Figure, Outcome};
+use quorate_e2e::peers::{Kind, apache};
+
+/// What only the file of raw figures has: it says how good a measurement is, not how good a server.
+const NOT_SHOWN: [Figure; 2] = [Figure::Late, Figure::Others];
+
+/// Figures that a line of progress has.
+const BRIEF: [Figure; 8] = [
+    Figure::Started,
+    Figure::Rate,
+    Figure::P50,
+    Figure::P99,
+    Figure::LastReported,
+    Figure::Memory,
+    Figure::NodeMemory,
+    Figure::SessionMemory,
+];
+
+/// One measurement in a line.
+#[must_use]
+pub fn brief(outcome: &Outcome) -> String {
+    let figures = outcome.figures.iter();
+    let shown = figures.filter(|(figure, _)| BRIEF.contains(figure));
+    let figures: Vec<String> = shown
+        .map(|(figure, value)| format!("{} {}", text(*figure, *value), figure.title()))
+        .collect();
+    format!("{}: {}", outcome.case, figures.join(", "))
+}
+
+/// Writes how it was measured, and the tables.
+#[must_use]
+pub fn markdown(summaries: &[Summary<'_>]) -> String {
+    let cores = thread::available_parallelism().map_or(0, usize::from);
+    let mut text = format!(
+        "Apache is {}. Medians of all rounds; servers and clients share one machine with {cores} \
+         cores.{}\n",
+        apache::VERSION,
+        others(summaries)
+    );
+    let mut rest = summaries;
+    while let Some(first) = rest.first() {
+        let own = rest
+            .iter()
+            .take_while(|summary| summary.scenario == first.scenario);
+        let (own, others) = rest.split_at(own.count());
+        rest = others;
+        text.push_str(&format!(
+            "\n### {}\n\n{}",
+            first.scenario.name(),
+            table(own)
+        ));
+    }
+    text
+}
+
+/// How busy the machine was with other things.
+fn others(summaries: &[Summary<'_>]) -> String {
+    let rounds = summaries.iter().flat_map(|summary| &summary.kinds);
+    let shares = rounds.filter_map(|rounds| rounds.median(Figure::Others));
+    shares.reduce(f64::max).map_or_else(String::new, |most| {
+        format!(" Up to {most:.0} % of these were busy with something else.")
+    })
+}
+
+fn table(summaries: &[Summary<'_>]) -> String {
+    let rounds = || summaries.iter().flat_map(|summary| &summary.kinds);
+    let mut figures: Vec<Figure> = Vec::new();
+    for (figure, value) in rounds().flat_map(|rounds| &rounds.medians) {
+        if *value != 0.0 && !NOT_SHOWN.contains(figure) && !figures.contains(figure) {
+            figures.push(*figure);
+        }
+    }
+    let mut rows = vec![vec!["servers".to_owned(), "case".into(), "kind".into()]];
+    if let Some(head) = rows.first_mut() {
+        head.extend(figures.iter().map(|figure| figure.title().to_owned()));
+    }
+    for summary in summaries {
+        let mut add = |kind: &str, value: &dyn Fn(Figure) -> Option<String>| {
+            let mut row = vec![
+                summary.servers.to_string(),
+                summary.case.into(),
+                kind.into(),
+            ];
+            row.extend(
+                figures
+                    .iter()
+                    .map(|figure| value(*figure).unwrap_or_default()),
+            );
+            rows.push(row);
+        };
+        for rounds in &summary.kinds {
+            add(rounds.kind.name(), &|figure| {
+                rounds.median(figure).map(|value| text(figure, value))
+            });
+        }
+        let of = |kind| summary.kinds.iter().find(|rounds| rounds.kind == kind);
+        if let (Some(ours), Some(theirs)) = (of(Kind::Quorate), of(Kind::Apache)) {
+            add("Quorate : Apache", &|figure| {
+                let theirs = theirs.median(figure).filter(|value| *value != 0.0)?;
+                Some(format!("{:.2}", ours.median(figure)? / theirs))
+            });
+        }
+    }
+    aligned(&rows)
+}
+
+fn text(figure: Figure, value: f64) -> String {
+    format!("{value:.*}", figure.digits())
+}
+
+/// Columns as wide as their widest cell; names to the left, numbers to the right.
+fn aligned(rows: &[Vec<String>]) -> String {
+    let columns = rows.first().map_or(0, Vec::len);
+    let cell = |row: &Vec<String>, column| row.get(column).map_or(0, String::len);
+    let widths: Vec<usize> = (0..columns)
+        .map(|column| rows.iter().map(|row| cell(row, column)).max().unwrap_or(0))
+        .collect();
+    let is_name = |column| column == 1 || column == 2;
+    let mut out = String::new();
+    for (number, row) in rows.iter().enumerate() {
+        for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
+            let cell = if is_name(column) {
+                format!("| {cell:<width$} ")
+            } else {
+                format!("| {cell:>width$} ")
+            };
+            out.push_str(&cell);
+        }
+        out.push_str("|\n");
+        if number == 0 {
+            for (column, width) in widths.iter().enumerate() {
+                let end = if is_name(column) { '-' } else { ':' };
+                out.push_str(&format!("|{}{end}", "-".repeat(width + 1)));
+            }
+            out.push_str("|\n");
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::summary::{self, tests::run};
+    use super::*;
+
+    #[test]
+    fn kinds_stand_below_each_other_with_their_ratio() {
+        let runs = [run(Kind::Apache, 1, 100.0), run(Kind::Quorate, 1, 250.0)];
+        let text = markdown(&summary::of(&runs));
+        let (_, table) = text.split_once("### set\n\n").unwrap();
+        let expected = "\
+            | servers | case   | kind             |   /s |\n\
+            |--------:|--------|------------------|-----:|\n\
+            |       3 | 10 x 1 | Apache           |  100 |\n\
+            |       3 | 10 x 1 | Quorate          |  250 |\n\
+            |       3 | 10 x 1 | Quorate : Apache | 2.50 |\n";
+        assert_eq!(table, expected);
+    }
+}

@@ -1,0 +1,109 @@
+//! Writes on a large tree while a new follower gets a snapshot from the leader, and while the leader is killed.
+
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow};
+
+use crate::figure::{Figure, Outcome};
+use crate::fleet::{Fleet, Turn};
+use crate::generator::{Generator, Schedule, Until};
+use crate::measure::{Meter, latency_chart, measure};
+use crate::record::Record;
+use crate::traffic::{Job, Traffic};
+use crate::tree;
+use quorate_e2e::peers::{Client, wait_for};
+
+/// Defaults of the options.
+const NODES: u64 = 1_000_000;
+const SECONDS: u64 = 10;
+const CLIENTS: usize = 10;
+
+/// The load runs this long between two checks of whether the new follower serves.
+const SLICE: Duration = Duration::from_millis(250);
+
+/// Longest wait for one attempt to get an answer.
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+
+/// Measures on each size of the tree.
+///
+/// # Errors
+/// When a server does not come up, or fails a request.
+pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+    let options = turn.options;
+    let limit = Duration::from_secs(options.limit);
+    let closed = Schedule::Closed(options.under_way.unwrap_or(1));
+    let schedule = options.rate.map_or(closed, Schedule::Open);
+    let clients = options.clients.first().copied().unwrap_or(CLIENTS);
+    let mut outcomes = Vec::new();
+    for nodes in options.nodes(NODES) {
+        let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
+        let leader = fleet.ensemble.leader()?;
+        let at_leader = fleet.ensemble.server(leader)?.client_address();
+        let mut generator = Generator::connect(&[at_leader], clients)?;
+        let mut traffic = Traffic::new(Job::Set, nodes, options.data);
+        let time = options.time(SECONDS);
+        let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
+        outcomes.push(Outcome {
+            case: format!("{nodes} nodes, all in sync"),
+            figures,
+            charts,
+        });
+
+        let follower = replace_a_follower(&mut fleet, leader, options.nice_follower)?;
+        let meter = Meter::new(&mut fleet)?;
+        let mut record = Record::new(SLICE)?;
+        // Not a scoped thread: a failed request must not wait for the limit.
+        let joining = thread::spawn(move || first_write(follower, nodes, limit));
+        while !joining.is_finished() {
+            generator.run(&mut traffic, schedule, Until::time(SLICE), &mut record)?;
+        }
+        let took = joining.join().map_err(|_| anyhow!("a client panicked"))??;
+        let mut figures = meter.figures(&mut fleet, &record)?;
+        figures.push((Figure::Started, took.as_secs_f64()));
+        outcomes.push(Outcome {
+            case: format!("{nodes} nodes, a new follower joins"),
+            figures,
+            charts: vec![latency_chart(&record)],
+        });
+
+        let killed = Instant::now();
+        fleet.ensemble.server(leader)?.kill()?;
+        first_write(follower, nodes, limit).context("after the leader was killed")?;
+        outcomes.push(Outcome {
+            case: format!("{nodes} nodes, the leader is killed"),
+            figures: vec![(Figure::Pause, killed.elapsed().as_secs_f64() * 1e3)],
+            charts: Vec::new(),
+        });
+    }
+    Ok(outcomes)
+}
+
+/// Restarts a follower with an empty data directory; returns its client address.
+fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Result<SocketAddr> {
+    let mut servers = fleet.ensemble.servers.iter_mut();
+    let follower = servers.find(|server| server.id != leader);
+    let follower = follower.context("there is no follower")?;
+    follower.kill()?;
+    follower.empty()?;
+    follower.low_priority = low_priority;
+    std::fs::create_dir(follower.data_directory().join("version-2"))?;
+    // Freeing its files is work of the shared disk that a new machine would not cause.
+    rustix::fs::syncfs(std::fs::File::open(follower.data_directory())?)?;
+    let address = follower.client_address();
+    fleet.ensemble.configure()?;
+    fleet.ensemble.start_all()?;
+    Ok(address)
+}
+
+/// Time until the last node of the tree can be written through this server.
+fn first_write(address: SocketAddr, nodes: u64, limit: Duration) -> Result<Duration> {
+    let began = Instant::now();
+    let path = tree::last_path(nodes)?;
+    wait_for(&format!("a write through {address}"), limit, || {
+        let mut client = Client::connect(address, ATTEMPT_LIMIT).map_err(|e| e.to_string())?;
+        client.set(&path, b"").map_err(|e| e.to_string())?;
+        Ok(began.elapsed())
+    })
+}

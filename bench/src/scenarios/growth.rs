@@ -1,0 +1,123 @@
+//! A tree that grows: how the rate and the memory go with its size.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+
+use crate::figure::{Chart, Figure, Line, Outcome};
+use crate::fleet::{Fleet, Turn, Usage};
+use crate::generator::{Generator, Schedule, Until};
+use crate::measure::{Meter, latency_chart, mib};
+use crate::record::Record;
+use crate::traffic::{Job, Traffic};
+
+/// How the nodes come.
+#[derive(Debug)]
+pub struct Growth {
+    clients: usize,
+    under_way: usize,
+    nodes: u64,
+}
+
+/// As fast as it goes: as many under way as Apache's servers take without holding clients back.
+pub const FLOOD: Growth = Growth {
+    clients: 10,
+    under_way: 50,
+    nodes: 1_000_000,
+};
+
+/// One at a time.
+pub const TRICKLE: Growth = Growth {
+    clients: 1,
+    under_way: 1,
+    nodes: 50_000,
+};
+
+/// Nodes between two looks at rate and memory; for small trees a tenth of them.
+const STEP: u64 = 100_000;
+
+/// The part of the time for which latencies are kept apart.
+const SLICE: Duration = Duration::from_secs(1);
+
+/// What was seen on the way.
+#[derive(Debug, Default)]
+struct Way {
+    rate: Vec<(f64, f64)>,
+    memory: Vec<(f64, f64)>,
+}
+
+/// Lets a tree grow from nothing, with a measurement for each size that is asked for.
+///
+/// # Errors
+/// When a server does not come up or fails a request, or the tree does not grow in time.
+pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
+    let options = turn.options;
+    let sizes = options.nodes(growth.nodes);
+    let largest = sizes.last().copied().unwrap_or_default();
+    let mut fleet = Fleet::start(turn, 0, largest, options.snap_line(None))?;
+    let clients = options.clients(&[growth.clients]);
+    let clients = clients.first().copied().unwrap_or(growth.clients);
+    let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+    let mut traffic = Traffic::new(Job::Create, 0, options.data);
+    let schedule = Schedule::Closed(options.under_way.unwrap_or(growth.under_way));
+    let empty = fleet.usage()?;
+    let end = Instant::now() + Duration::from_secs(options.limit);
+    let mut way = Way::default();
+    let mut outcomes = Vec::new();
+    for &size in &sizes {
+        let meter = Meter::new(&mut fleet)?;
+        let mut record = Record::new(SLICE)?;
+        let first = way.rate.len();
+        while traffic.nodes < size {
+            let requests = STEP.min(size.div_ceil(10)).min(size - traffic.nodes);
+            let began = Instant::now();
+            let time = end.saturating_duration_since(began);
+            let until = Until { time, requests };
+            generator.run(&mut traffic, schedule, until, &mut record)?;
+            if Instant::now() >= end {
+                let (nodes, limit) = (traffic.nodes, options.limit);
+                bail!("only {nodes} nodes were created in the {limit} s that --limit allows");
+            }
+            let nodes = traffic.nodes as f64;
+            let rate = requests as f64 / began.elapsed().as_secs_f64();
+            way.rate.push((nodes, rate));
+            let largest = fleet.usage()?.resident.into_iter().max();
+            way.memory.push((nodes, mib(largest.unwrap_or_default())));
+            fleet.snapshots()?;
+        }
+        let mut figures = meter.figures(&mut fleet, &record)?;
+        let rates = way.rate.iter().skip(first).map(|(_, rate)| *rate);
+        figures.push((Figure::SlowestRate, rates.fold(f64::INFINITY, f64::min)));
+        figures.push((Figure::NodeMemory, per_node(&mut fleet, &empty, size)?));
+        outcomes.push(Outcome {
+            case: format!("to {size} nodes"),
+            figures,
+            charts: vec![latency_chart(&record)],
+        });
+    }
+    if let Some(outcome) = outcomes.last_mut() {
+        outcome.charts.extend(way.charts());
+    }
+    Ok(outcomes)
+}
+
+fn per_node(fleet: &mut Fleet, empty: &Usage, nodes: u64) -> Result<f64> {
+    let servers = empty.resident.len().max(1) as f64;
+    Ok(fleet.usage()?.grown(empty) / servers / nodes.max(1) as f64)
+}
+
+impl Way {
+    fn charts(self) -> [Chart; 2] {
+        let chart = |name, y, points| Chart {
+            name,
+            x: "nodes",
+            y,
+            logarithmic: false,
+            lines: vec![Line { name, points }],
+        };
+        [
+            chart("rate", "creates per second", self.rate),
+            chart("memory", "MiB", self.memory),
+        ]
+    }
+}

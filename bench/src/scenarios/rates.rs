@@ -1,0 +1,56 @@
+//! One kind of request from some numbers of clients, as fast as it goes or at a fixed rate.
+
+use anyhow::Result;
+
+use crate::figure::Outcome;
+use crate::fleet::{Fleet, Turn};
+use crate::generator::{Generator, Schedule};
+use crate::measure::measure;
+use crate::traffic::{Job, Traffic};
+
+/// Nodes of the tree, where nobody says another number.
+const NODES: u64 = 10_000;
+
+/// Measures with each number of clients.
+///
+/// # Errors
+/// When a server does not come up, or fails a request.
+pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
+    let options = turn.options;
+    let mut outcomes = Vec::new();
+    for nodes in options.nodes(NODES) {
+        let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
+        let mut traffic = Traffic::new(job, nodes, options.data);
+        for clients in options.clients(&[1, 10, 100]) {
+            let under_way = options.under_way.unwrap_or(1);
+            let schedule = options
+                .rate
+                .map_or(Schedule::Closed(under_way), Schedule::Open);
+            let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+            let time = options.time(5);
+            let (figures, charts) =
+                measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
+            let case = match schedule {
+                Schedule::Closed(under_way) => format!("{clients} x {under_way}"),
+                Schedule::Open(rate) | Schedule::Bursts { rate, .. } => {
+                    format!("{clients} at {rate}/s")
+                }
+            };
+            outcomes.push(Outcome {
+                case: of_nodes(case, options.nodes.len(), nodes),
+                figures,
+                charts,
+            });
+        }
+    }
+    Ok(outcomes)
+}
+
+/// The same case on several sizes of the tree needs its size in its name.
+fn of_nodes(case: String, sizes: usize, nodes: u64) -> String {
+    if sizes > 1 {
+        format!("{case}, {nodes} nodes")
+    } else {
+        case
+    }
+}

@@ -1,0 +1,99 @@
+//! Writes for a long time at 70 % of the highest rate, with a leadership transfer in every period. Latency, memory and
+//! open files should stay flat.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU64;
+use std::thread;
+
+use anyhow::{Context, Result, anyhow, ensure};
+
+use crate::figure::{Figure, Outcome};
+use crate::fleet::{Fleet, Turn};
+use crate::generator::{Generator, Schedule, Until};
+use crate::measure::{Meter, latency_chart, measure};
+use crate::record::Record;
+use crate::traffic::{Job, Traffic};
+use quorate_e2e::peers::{Kind, admin};
+
+/// What is done where nobody says otherwise.
+const NODES: u64 = 10_000;
+const CLIENTS: usize = 30;
+const UNDER_WAY: usize = 8;
+const PERIOD_SECONDS: u64 = 60;
+
+/// The load, as a part of the highest rate.
+const LOAD: f64 = 0.7;
+
+/// The periods are reported in so many rows.
+const ROWS: u32 = 6;
+
+/// Periods in a row.
+const PERIODS: u32 = 10;
+
+/// Measures the highest rate, then the periods.
+///
+/// # Errors
+/// When a server does not come up, fails a request, or does not transfer the leadership within a period.
+pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+    ensure!(
+        turn.kind == Kind::Quorate && turn.servers > 1,
+        "only an ensemble of Quorate transfers its leadership: use --kinds quorate --servers 3"
+    );
+    let options = turn.options;
+    let nodes = options.nodes(NODES).first().copied().unwrap_or(NODES);
+    let clients = options.clients.first().copied().unwrap_or(CLIENTS);
+    let period = options.time(PERIOD_SECONDS);
+    let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
+    let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+    let mut traffic = Traffic::new(Job::Set, nodes, options.data);
+    let under_way = options.under_way.unwrap_or(UNDER_WAY);
+    let closed = Schedule::Closed(under_way);
+    let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, closed, period)?;
+    let highest = figures.iter().find(|(figure, _)| *figure == Figure::Rate);
+    let (_, highest) = highest.context("no rate was measured")?;
+    #[expect(clippy::cast_possible_truncation, reason = "a rate is far below 2^64")]
+    let rate = options.rate.unwrap_or((highest * LOAD) as u64);
+    // Single requests cost more than those that the highest rate was measured with: 70 % of it would be overload.
+    let size = NonZeroU64::new(u64::try_from(under_way)?).context("--under-way is 0")?;
+    let bursts = Schedule::Bursts { rate, size };
+    let case = "highest rate".to_owned();
+    let mut outcomes = vec![Outcome {
+        case,
+        figures,
+        charts,
+    }];
+    for row in 0..ROWS {
+        let meter = Meter::new(&mut fleet)?;
+        let mut record = Record::new(period / 20)?;
+        for _ in 0..PERIODS {
+            let (leader, id, successor) = next_transfer(&mut fleet)?;
+            let transfer =
+                thread::spawn(move || admin::transfer_leadership(leader, id, successor, period));
+            generator.run(&mut traffic, bursts, Until::time(period), &mut record)?;
+            transfer
+                .join()
+                .map_err(|_| anyhow!("the transfer panicked"))??;
+        }
+        let mut figures = meter.figures(&mut fleet, &record)?;
+        figures.push((Figure::OpenFiles, fleet.open_files()? as f64));
+        outcomes.push(Outcome {
+            case: format!(
+                "periods {:02} to {:02}",
+                row * PERIODS + 1,
+                (row + 1) * PERIODS
+            ),
+            figures,
+            charts: vec![latency_chart(&record)],
+        });
+    }
+    Ok(outcomes)
+}
+
+/// The admin port of the leader, and the id and admin port of the server after it.
+fn next_transfer(fleet: &mut Fleet) -> Result<(SocketAddr, u8, SocketAddr)> {
+    let ensemble = &mut fleet.ensemble;
+    let leader = ensemble.leader()?;
+    let successor = leader % u8::try_from(ensemble.servers.len())? + 1;
+    let from = ensemble.server(leader)?.admin_address();
+    Ok((from, successor, ensemble.server(successor)?.admin_address()))
+}

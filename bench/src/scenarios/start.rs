@@ -1,0 +1,85 @@
+//! How long servers take from the start of their processes until they serve the last node of the tree.
+
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow};
+
+use crate::figure::{Figure, Outcome};
+use crate::fleet::{Fleet, Turn};
+use crate::generator::{Generator, Schedule, Until};
+use crate::measure::mib;
+use crate::record::Record;
+use crate::traffic::{Job, Traffic};
+use crate::tree;
+use quorate_e2e::peers::{Client, wait_for};
+
+/// Nodes of the tree, where nobody says another number.
+const NODES: u64 = 1_000_000;
+
+/// Longest wait for one attempt to get an answer.
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+
+/// Measures on each size of the tree.
+///
+/// # Errors
+/// When a server does not come up, or fails a request.
+pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+    let options = turn.options;
+    let mut outcomes = Vec::new();
+    for nodes in options.nodes(NODES) {
+        let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
+        log(&fleet, nodes, options.data, options.logged)?;
+        for server in &mut fleet.ensemble.servers {
+            server.kill()?;
+        }
+        let path = tree::last_path(nodes)?;
+        let limit = Duration::from_secs(options.limit);
+        let began = Instant::now();
+        fleet.ensemble.start_all()?;
+        thread::scope(|scope| {
+            let path = &path;
+            let wait = |address| scope.spawn(move || wait_node(address, path, limit));
+            let waits: Vec<_> = fleet.addresses().into_iter().map(wait).collect();
+            let mut all = waits.into_iter().map(|wait| wait.join());
+            all.try_for_each(|waited| waited.map_err(|_| anyhow!("a client panicked"))?)
+        })
+        .context("the servers started again")?;
+        let time = began.elapsed();
+        let usage = fleet.usage()?;
+        let largest = usage.resident.iter().max().copied().unwrap_or_default();
+        outcomes.push(Outcome {
+            case: format!("{nodes} nodes, {} logged", options.logged),
+            figures: vec![
+                (Figure::Started, time.as_secs_f64()),
+                (Figure::StartTime, usage.processor.as_secs_f64()),
+                (Figure::Memory, mib(largest)),
+                (Figure::PeakMemory, mib(usage.peak)),
+            ],
+            charts: Vec::new(),
+        });
+    }
+    Ok(outcomes)
+}
+
+/// Fills the log, as a server has it that did not make a snapshot a moment ago.
+fn log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<()> {
+    let mut generator = Generator::connect(&fleet.addresses(), 10)?;
+    let mut traffic = Traffic::new(Job::Set, nodes, data_len);
+    let until = Until {
+        time: Duration::MAX,
+        requests: transactions,
+    };
+    let mut record = Record::new(Duration::from_secs(1))?;
+    generator.run(&mut traffic, Schedule::Closed(50), until, &mut record)
+}
+
+/// Waits until a server serves this node.
+fn wait_node(address: SocketAddr, path: &str, limit: Duration) -> Result<()> {
+    wait_for(&format!("{path} at {address}"), limit, || {
+        let mut client = Client::connect(address, ATTEMPT_LIMIT).map_err(|e| e.to_string())?;
+        client.get(path, false).map_err(|e| e.to_string())?;
+        client.close().map_err(|e| e.to_string())
+    })
+}

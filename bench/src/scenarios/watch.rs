@@ -1,0 +1,90 @@
+//! One change that many clients watch: how long until each of them is notified.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+
+use crate::connection::Heard;
+use crate::figure::{Figure, Outcome, median};
+use crate::fleet::{Fleet, Turn};
+use crate::generator::{Generator, nanos};
+use crate::measure::{Meter, latency_chart};
+use crate::record::Record;
+use crate::request::Request;
+
+/// Clients that watch, where nobody says another number.
+const CLIENTS: usize = 1_000;
+
+/// The node that is watched.
+const PATH: &[u8] = b"/bench/0";
+
+/// Longest time until all are notified.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Measures with each number of clients.
+///
+/// # Errors
+/// When a server does not come up, or a client is not notified.
+pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+    let options = turn.options;
+    let mut outcomes = Vec::new();
+    for clients in options.clients(&[CLIENTS]) {
+        let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
+        // The last session makes the changes.
+        let mut generator = Generator::connect(&fleet.addresses(), clients + 1)?;
+        let mut record = Record::new(Duration::from_millis(100))?;
+        change(&mut generator, &mut Record::new(LIMIT)?)?;
+        let meter = Meter::new(&mut fleet)?;
+        let began = Instant::now();
+        record.begin(generator.now());
+        let mut last = Vec::new();
+        while began.elapsed() < options.time(5) {
+            last.push(change(&mut generator, &mut record)?);
+        }
+        let mut figures = meter.figures(&mut fleet, &record)?;
+        figures.push((Figure::LastReported, median(&last)));
+        outcomes.push(Outcome {
+            case: format!("{clients} watch"),
+            figures,
+            charts: vec![latency_chart(&record)],
+        });
+    }
+    Ok(outcomes)
+}
+
+/// Lets all but the last session watch, lets that one write, and returns after how many ms the last was notified.
+fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
+    let watching = generator.sessions().saturating_sub(1);
+    let now = generator.now();
+    let watch = Request::Get {
+        path: PATH,
+        watch: true,
+    };
+    for session in 0..watching {
+        generator.put(session, &watch, now)?;
+    }
+    generator.write_all()?;
+    generator.finish(&mut Record::new(LIMIT)?)?;
+    let due = generator.now();
+    let data = b"changed";
+    generator.put(watching, &Request::Set { path: PATH, data }, due)?;
+    generator.write_all()?;
+    let mut reported = Vec::new();
+    let mut left = watching;
+    let mut last = due;
+    let end = due.saturating_add(nanos(LIMIT));
+    while left > 0 || generator.under_way() > 0 {
+        if generator.turn(end, &mut reported)? >= end {
+            bail!("{left} of {watching} clients were not notified of a change");
+        }
+        for reported in reported
+            .iter()
+            .filter(|reported| reported.heard == Heard::Event)
+        {
+            record.reply(due, reported.at)?;
+            left -= 1;
+            last = reported.at;
+        }
+    }
+    Ok(Duration::from_nanos(last - due).as_secs_f64() * 1000.0)
+}

@@ -1,3 +1,0 @@
-module quorate.dev/e2e/kubernetes/pause
-
-go 1.24.0

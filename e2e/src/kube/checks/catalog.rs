@@ -1,0 +1,123 @@
+//! All checks on the cluster, with their tiers. The name of a check is the path of its function.
+
+use anyhow::Result;
+
+use super::{
+    Bench, alerts, api_errors, backups, broken, broken_pods, chart, clients, credentials,
+    default_images, deletion, disasters, disks, docs, failpoints, faults, idle, issuers, listeners,
+    losses, migration, network, observers, operators, plugin, random_scaling, recovered, refusals,
+    refused_objects, releases, replaced, rest, restarts, rolls, rule_costs, scaling, settings,
+    subtree, tls, traces, volumes,
+};
+
+/// When a check runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tier {
+    /// In `./run test`, and with the short ones.
+    Quick,
+    /// By default.
+    Short,
+    /// With `--long`.
+    Long,
+}
+
+/// One check. It returns the figures that it measured.
+#[derive(Clone, Copy)]
+pub(super) struct Check {
+    pub(super) name: &'static str,
+    pub(super) description: &'static str,
+    pub(super) tier: Tier,
+    pub(super) run: fn(&Bench<'_>) -> Result<String>,
+}
+
+macro_rules! checks {
+    ($($tier:ident $first:ident $(:: $rest:ident)+ $description:literal;)+) => {
+        &[$(Check {
+            name: concat!(stringify!($first) $(, "::", stringify!($rest))+),
+            description: $description,
+            tier: Tier::$tier,
+            run: $first $(:: $rest)+,
+        }),+]
+    };
+}
+
+/// Checks of one ensemble, which run side by side.
+pub(super) const CHECKS: &[Check] = checks! {
+    Quick clients::work_through_the_service "clients work through the Service";
+    Quick clients::same_data_on_every_pod "the same data on every pod";
+    Quick refusals::refused_with_a_remedy "what must be refused is refused";
+    Short rule_costs::oldest_kubernetes_takes_the_rules "the oldest Kubernetes takes the rules of the API";
+    Short refused_objects::refused_objects_are_reported "objects that the API server refuses are reported";
+    Quick faults::leader_pod_dies "the leader's pod dies";
+    Short faults::all_pods_die "all pods die";
+    Quick restarts::annotation_restarts_all "an annotation restarts all pods";
+    Quick scaling::number_of_voters_changes "the number of voters changes";
+    Short observers::observers_come_and_go "observers over three zones";
+    Quick volumes::volumes_grow "volumes grow";
+    Quick plugin::plugin_does_what_it_says "the plugin of kubectl shows the status, transfers the leadership, reads and writes";
+    Quick chart::ensemble_by_helm "the chart of an ensemble installs, is tested, and goes";
+    Short network::policy_comes_and_goes "a NetworkPolicy comes and goes";
+    Short listeners::listeners_come_and_go "listeners come and go";
+    Short backups::ensembles_come_back "ensembles come back from their backups";
+    Short subtree::comes_back "a subtree is restored under writes";
+    Short backups::wrong_credentials_are_named "wrong credentials of backups are named";
+    Short settings::settings_come_without_a_restart "a setting that needs no restart";
+    Short broken::broken_specs_stop_at_one_pod "a spec that does not run stops at one pod";
+    Short broken_pods::named_with_a_remedy "broken pods are named with a remedy";
+    Short broken_pods::never_ready_is_healed "a voter that is never ready is healed by a revert";
+    Short broken_pods::container_before_the_server "a container before the server's is not taken for it";
+    Short broken_pods::lost_data_is_named "the lost data of a quorum is named";
+    Short recovered::recreated_ensemble_has_its_data "an ensemble that is deleted and applied again has its data";
+    Short recovered::continues_from_one_voter "one voter is left, and the ensemble continues with its data";
+    Quick default_images::are_never_pulled "images under the chart's default names are never pulled";
+};
+
+/// Checks that affect every ensemble or have tight deadlines. They run after the others, one at a time.
+pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
+    Short rest::nothing_is_written_at_rest "nothing is written at rest";
+    Short credentials::operators_key_is_rotated "the operator's key is rotated";
+    Quick docs::commands_in_the_pages "commands in the pages";
+    Short operators::operator_pod_dies "the operator's pod dies";
+    Short idle::planned_work "planned work without clients";
+    Short deletion::deleted_ensembles_go "deleted ensembles go within half a minute";
+};
+
+/// Checks that take minutes each, and need the cluster to themselves.
+pub(super) const LONG_CHECKS: &[Check] = checks! {
+    Long alerts::dashboards::queries_are_answered "Prometheus answers dashboards, ours and those for Apache's";
+    Long alerts::churn::leaders_die "alerts about leaders that die";
+    Long alerts::operator::operators_are_gone "alerts about an absent operator";
+    Long alerts::zone::zone_is_cut "alerts about a cut zone";
+    Long alerts::certificate::certificate_expires "alerts about a certificate";
+    Long alerts::lag::networks_are_slow "alerts about slow networks";
+    Long alerts::disk::disk_fills "alerts about a full disk";
+    Long alerts::quiet::planned_work_is_quiet "no alerts in half an hour of work";
+    Long alerts::store::stores_fail "alerts about the store of a backup";
+    Long disasters::large_tree_in_s3 "a large backup in S3 is restored";
+    Long disasters::large_tree_on_a_volume "a large backup on a volume is restored";
+    Long disasters::restore_is_exact_or_refused "a backup is restored exactly, or refused";
+    Long subtree::comes_back_beside_locks "a subtree of a backup is restored beside locks";
+    Long losses::node_is_lost "a node fails and returns";
+    Long idle::node_is_lost "a node fails without clients";
+    Long losses::zone_with_observers_is_lost "a zone with observers fails and returns";
+    Long replaced::lost_voter_is_replaced "an unavailable voter is replaced until it returns";
+    Long disks::each_voter_loses_its_volume "each voter loses its volume";
+    Long operators::all_pods_and_operators_die "all pods and all operators die";
+    Long tls::certificates_are_renewed "certificates are renewed while clients are connected";
+    Long issuers::issuer_signs "an issuer signs the certificate";
+    Long traces::traces_come "traces come from every server and the operator";
+    Long releases::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
+    Long failpoints::operators_end_at_failpoints "operators end at failpoints";
+    Long api_errors::api_server_is_restarted "the API server is restarted";
+    Long api_errors::api_server_returns_errors "the API server returns errors";
+    Long migration::there_and_back "migration there and back, with static members";
+    Long migration::dynamic_members "migration there and back, with dynamic members";
+    Long migration::with_tls "migration there and back, with TLS as Stackable has it";
+    Long migration::old_release "migration from an old release";
+    Long migration::under_faults "migration while operators and leaders are killed";
+    Long rolls::three_voters "many rolling restarts of three voters";
+    Long rolls::five_voters "many rolling restarts of five voters";
+    Long random_scaling::number_of_voters_changes "random changes of the number of voters";
+    Long docs::long_commands_in_the_pages "commands in the pages that take long";
+    Long rest::nothing_in_ten_minutes "nothing is written in ten minutes";
+};

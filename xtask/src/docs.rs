@@ -1,0 +1,10 @@
+//! The book, and checks of the pages: links resolve, commands exist, and texts use the project's terms.
+
+pub mod book;
+pub mod commands;
+pub mod links;
+pub mod sources;
+pub mod tables;
+pub mod terms;
+
+pub use quorate_e2e::docs::{DOCS, pages, root};

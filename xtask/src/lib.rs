@@ -1,0 +1,5 @@
+//! Tooling for maintainers: releases, bills of materials, the book, and checks of the documentation.
+
+pub mod docs;
+pub mod release;
+pub mod sbom;

@@ -1,0 +1,166 @@
+//! A release: images, charts, binaries, Debian packages and manifests, with checksums and signatures.
+//!
+//! Everything that a registry can hold is pushed there. The rest is written to a directory, to be published as downloads.
+
+mod binaries;
+mod charts;
+mod compile;
+mod deb;
+mod images;
+mod krew;
+mod signer;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use quorate_e2e::image::sbom_file;
+use quorate_e2e::progress::Progress;
+use quorate_e2e::tools::clients;
+
+use self::compile::{ARCHITECTURES, Architecture, Binaries};
+use self::images::Registry;
+use self::signer::Signer;
+use crate::sbom::RELEASED;
+
+/// The version of this checkout.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const SERVER: &str = "quorate";
+const OPERATOR: &str = "quorate-operator";
+const PLUGIN: &str = "kubectl-quorate";
+
+/// The options of a release.
+#[derive(Debug, clap::Args)]
+pub struct Release {
+    /// Where images and charts are pushed, such as registry.example.com/zookeeper. Log in with `docker login` first.
+    #[arg(long)]
+    registry: String,
+    /// The registry has no TLS.
+    #[arg(long)]
+    plain_http: bool,
+    /// The directory for the downloads: a new one, or that of an older release.
+    #[arg(long, value_name = "DIRECTORY")]
+    out: PathBuf,
+    /// Sign with this cosign key, without a transparency log. By default, cosign signs keyless through Sigstore.
+    #[arg(long, env = "COSIGN_KEY")]
+    key: Option<String>,
+    /// The URL under which the downloads will be published, for the krew manifest.
+    #[arg(long, value_name = "URL")]
+    download_url: Option<String>,
+}
+
+impl Release {
+    /// Builds, pushes and signs the release.
+    ///
+    /// # Errors
+    /// When a tool is missing, which is checked before anything is compiled, or a step fails.
+    pub fn run(&self, progress: &Progress) -> Result<()> {
+        let registry = Registry::new(&self.registry, self.plain_http)?;
+        let signer = Signer::new(self.key.as_deref(), self.plain_http)?;
+        let helm = clients::helm(progress)?;
+        ARCHITECTURES
+            .iter()
+            .try_for_each(Architecture::check_tools)?;
+        let out = &self.out;
+        empty(out)?;
+
+        let built = ARCHITECTURES.iter().map(|target| target.compile(progress));
+        let built = built.collect::<Result<Vec<Binaries>>>()?;
+        progress.say("writing binaries and packages");
+        for binaries in &built {
+            binaries::write(&[binaries.path(SERVER), binaries.path(PLUGIN)], out)?;
+            deb::write(binaries, out)?;
+        }
+        krew::write(&built, self.download_url.as_deref(), out)?;
+        for (_, name) in RELEASED {
+            fs::copy(sbom_file(name), out.join(format!("{name}.cdx.json")))?;
+        }
+
+        progress.say(format!("pushing to {}", registry.prefix));
+        let server = registry.push_index(SERVER, &built)?;
+        let operator = registry.push_index(OPERATOR, &built)?;
+        let charts = charts::publish(&helm, &registry, &operator, &server, out)?;
+        let pushed = [vec![server.clone(), operator.clone()], charts].concat();
+        fs::write(out.join("references.txt"), pushed.join("\n") + "\n")?;
+
+        progress.say("signing");
+        pushed
+            .iter()
+            .try_for_each(|reference| signer.sign(reference))?;
+        signer.attest(&server, &sbom_file(SERVER))?;
+        signer.attest(&operator, &sbom_file(OPERATOR))?;
+        signer.sign_file(&binaries::write_checksums(out)?)?;
+        println!("{}\n{}", pushed.join("\n"), out.display());
+        Ok(())
+    }
+}
+
+/// Creates `out`, or removes an older release from it, so that the checksums cover only this one.
+fn empty(out: &Path) -> Result<()> {
+    fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
+    let marker = out.join(".release");
+    ensure!(
+        marker.is_file() || out.read_dir()?.next().is_none(),
+        "{} is neither empty nor a release; name another directory",
+        out.display()
+    );
+    for entry in out.read_dir()? {
+        fs::remove_file(entry?.path())?;
+    }
+    Ok(fs::write(marker, "")?)
+}
+
+/// The options of the images for this machine's architecture.
+#[derive(Debug, clap::Args)]
+pub struct Images {
+    /// The directory for the image archives, which `docker load` reads, too.
+    #[arg(long, value_name = "DIRECTORY")]
+    out: PathBuf,
+    /// Push the images to this registry, such as registry.example.com/zookeeper. Log in with `docker login` first.
+    #[arg(long, value_name = "REGISTRY")]
+    push: Option<String>,
+    /// The registry has no TLS.
+    #[arg(long, requires = "push")]
+    plain_http: bool,
+}
+
+impl Images {
+    /// Writes the images, pushes them if that is wanted, and prints where they are.
+    ///
+    /// # Errors
+    /// When the build fails, or the registry refuses an image.
+    pub fn run(&self, progress: &Progress) -> Result<()> {
+        let registry = self
+            .push
+            .as_deref()
+            .map(|to| Registry::new(to, self.plain_http));
+        let registry = registry.transpose()?;
+        let binaries = Architecture::host()?.compile(progress)?;
+        fs::create_dir_all(&self.out)?;
+        // The charts' placeholder, for archives that are imported on the nodes.
+        let prefix = registry.as_ref().map_or("quorate.dev", |to| &to.prefix);
+        for name in [SERVER, OPERATOR] {
+            let reference = format!("{prefix}/{name}:{VERSION}");
+            let archive = self.out.join(format!("{name}.tar"));
+            images::write(name, &binaries, &reference, &archive)?;
+            match &registry {
+                Some(registry) => println!("{}", registry.push(&archive, &reference)?),
+                None => println!("{}", archive.display()),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes the static plugin for this machine's architecture, with its checksum.
+///
+/// # Errors
+/// When the build fails, or a file cannot be written.
+pub fn plugin(progress: &Progress, out: &Path) -> Result<()> {
+    let built = Architecture::host()?.compile(progress)?;
+    binaries::write(&[built.path(PLUGIN)], out)?;
+    binaries::write_checksums(out)?;
+    println!("{}", out.display());
+    Ok(())
+}

@@ -1,0 +1,112 @@
+//! The charts as OCI artifacts that name the images of the release by digest, and the plain install manifest.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use quorate_e2e::docs::root;
+use quorate_e2e::shell;
+use serde_json::{Value, json};
+
+use super::images::Registry;
+use super::{OPERATOR, VERSION};
+
+const NAMESPACE: &str = "quorate-system";
+
+/// Packages and pushes both charts, writes `install.yaml`, and returns the charts' references by digest.
+pub(super) fn publish(
+    helm: &Path,
+    registry: &Registry,
+    operator: &str,
+    server: &str,
+    out: &Path,
+) -> Result<Vec<String>> {
+    let scratch = tempfile::tempdir()?;
+    let mut pushed = Vec::new();
+    for name in [OPERATOR, "quorate-ensemble"] {
+        let chart = scratch.path().join(name);
+        shell::run(
+            Command::new("cp")
+                .arg("-R")
+                .arg(root().join("charts").join(name))
+                .arg(&chart),
+        )?;
+        let version = pin_images(&chart, operator, server)?;
+        shell::run(
+            Command::new(helm)
+                .arg("package")
+                .arg(&chart)
+                .arg("--destination")
+                .arg(out),
+        )?;
+        let charts = format!("{}/charts", registry.prefix);
+        let mut push = Command::new(helm);
+        push.arg("push")
+            .arg(out.join(format!("{name}-{version}.tgz")));
+        push.arg(format!("oci://{charts}"));
+        shell::run(push.args(registry.plain_http.then_some("--plain-http")))?;
+        pushed.push(registry.resolve(&format!("{charts}/{name}"), &version)?);
+    }
+    let mut template = Command::new(helm);
+    template.args([
+        "template",
+        "quorate",
+        "--skip-tests",
+        "--namespace",
+        NAMESPACE,
+    ]);
+    let objects = shell::run(template.arg(scratch.path().join(OPERATOR)))?;
+    let namespace = format!("apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n");
+    fs::write(out.join("install.yaml"), namespace + &objects)?;
+    Ok(pushed)
+}
+
+/// Names the images in annotations of the chart, and returns the chart's version. Default values would not do:
+/// `helm upgrade --reuse-values` would keep the old digests, and a digest would override the user's `tag`.
+fn pin_images(chart: &Path, operator: &str, server: &str) -> Result<String> {
+    let file = chart.join("Chart.yaml");
+    let mut metadata: serde_json::Map<String, Value> =
+        serde_saphyr::from_str(&fs::read_to_string(&file)?)?;
+    let images = json!({ "quorate.dev/image": operator, "quorate.dev/serverImage": server });
+    metadata.insert("annotations".to_owned(), images);
+    metadata.insert("appVersion".to_owned(), VERSION.into());
+    fs::write(file, serde_json::to_string_pretty(&metadata)?)?;
+    let version = metadata.get("version").and_then(Value::as_str);
+    Ok(version.context("a chart without a version")?.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_e2e::progress::Progress;
+    use quorate_e2e::tools::clients;
+
+    use super::*;
+
+    #[test]
+    fn released_images_are_the_default_and_values_override_them() {
+        let scratch = tempfile::tempdir().unwrap();
+        let chart = scratch.path().join(OPERATOR);
+        let source = root().join("charts").join(OPERATOR);
+        shell::run(Command::new("cp").arg("-R").arg(source).arg(&chart)).unwrap();
+        pin_images(&chart, "r.example:1/o@sha256:aa", "r.example:1/s@sha256:bb").unwrap();
+        let helm = clients::helm(&Progress::default()).unwrap();
+        for (value, image) in [
+            ("replicas=2", "r.example:1/o@sha256:aa".to_owned()),
+            ("image.tag=x", "r.example:1/o:x".to_owned()),
+            (
+                "image.repository=mirror.example/o",
+                format!("mirror.example/o:{VERSION}"),
+            ),
+        ] {
+            let mut template = Command::new(&helm);
+            let text = shell::run(template.args(["template", "--set", value]).arg(&chart)).unwrap();
+            assert!(text.contains(&format!("image: \"{image}\"")), "{value}");
+            assert!(
+                text.contains("value: \"r.example:1/s@sha256:bb\""),
+                "{value}"
+            );
+            assert!(!text.contains("imagePullPolicy: Never"), "{value}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Writes images and pushes them with crane.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use quorate_e2e::image::{self, Image, sbom_file};
+use quorate_e2e::shell;
+use quorate_e2e::tools::conda;
+
+use super::VERSION;
+use super::compile::Binaries;
+
+/// Writes the image of the binary `name` as an archive.
+pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path) -> Result<()> {
+    let image = Image {
+        binary: binaries.path(name),
+        reference: reference.to_owned(),
+        entrypoint: Vec::new(),
+        sbom: Some(sbom_file(name)),
+    };
+    image::write(&image, out).map(drop)
+}
+
+/// A registry to push to.
+#[derive(Debug)]
+pub(super) struct Registry {
+    /// Host and path, without a trailing slash.
+    pub(super) prefix: String,
+    pub(super) plain_http: bool,
+    crane: PathBuf,
+}
+
+/// Checks the form of `HOST[:PORT][/PATH]`. Without a host, the tools would push to Docker Hub.
+fn prefix(text: &str) -> Result<&str> {
+    let text = text.trim_end_matches('/');
+    let (host, path) = text.split_once('/').unwrap_or((text, ""));
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-/".contains(c);
+    let is_host = (host.contains(['.', ':']) || host == "localhost") && !host.ends_with(':');
+    ensure!(
+        is_host && host.chars().all(|c| is_plain(c) || c == ':') && path.chars().all(is_plain),
+        "{text:?} is no registry; write HOST/PATH in lower case without a scheme, such as registry.example.com/zookeeper"
+    );
+    Ok(text)
+}
+
+impl Registry {
+    pub(super) fn new(name: &str, plain_http: bool) -> Result<Self> {
+        Ok(Self {
+            prefix: prefix(name)?.to_owned(),
+            plain_http,
+            crane: conda::CRANE.program()?,
+        })
+    }
+
+    fn crane(&self, words: &[&str]) -> Command {
+        let mut command = Command::new(&self.crane);
+        command
+            .args(words)
+            .args(self.plain_http.then_some("--insecure"));
+        command
+    }
+
+    /// Resolves a tag to `REPOSITORY@DIGEST`.
+    pub(super) fn resolve(&self, repository: &str, tag: &str) -> Result<String> {
+        let digest = shell::run(&mut self.crane(&["digest", &format!("{repository}:{tag}")]))?;
+        Ok(format!("{repository}@{}", digest.trim()))
+    }
+
+    /// Pushes an archive, and returns its reference by digest.
+    pub(super) fn push(&self, archive: &Path, reference: &str) -> Result<String> {
+        let pushed = shell::run(self.crane(&["push"]).arg(archive).arg(reference))?;
+        Ok(pushed.trim().to_owned())
+    }
+
+    /// Pushes the image of each architecture and their index, and returns the index's reference by digest.
+    pub(super) fn push_index(&self, name: &str, built: &[Binaries]) -> Result<String> {
+        let repository = format!("{}/{name}", self.prefix);
+        let tag = format!("{repository}:{VERSION}");
+        let mut index = self.crane(&["index", "append", "--docker-empty-base", "--tag", &tag]);
+        for binaries in built {
+            let reference = format!("{tag}-{}", binaries.architecture.name);
+            let archive = tempfile::NamedTempFile::new()?;
+            write(name, binaries, &reference, archive.path())?;
+            index.args(["--manifest", &self.push(archive.path(), &reference)?]);
+        }
+        shell::run(&mut index)?;
+        self.resolve(&repository, VERSION)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registry_needs_a_host_and_no_scheme() {
+        for good in ["registry.example.com/zookeeper", "localhost:5000"] {
+            assert_eq!(prefix(&format!("{good}/")).unwrap(), good);
+        }
+        for bad in [
+            "",
+            "zookeeper",
+            "oci://example.com/a",
+            "example.com/Team",
+            "example.com/a:1",
+        ] {
+            assert!(prefix(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Signatures by cosign: with a key, or keyless through Sigstore.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quorate_e2e::shell;
+use quorate_e2e::tools::conda;
+
+/// cosign, and how it signs.
+#[derive(Debug)]
+pub(super) struct Signer {
+    cosign: PathBuf,
+    key: Option<String>,
+    plain_http: bool,
+}
+
+impl Signer {
+    /// Checks that the key can be read.
+    pub(super) fn new(key: Option<&str>, plain_http: bool) -> Result<Self> {
+        let cosign = conda::COSIGN.program()?;
+        if let Some(key) = key {
+            shell::call(&cosign, &["public-key", "--key", key])
+                .context("cannot read --key; its password belongs in COSIGN_PASSWORD")?;
+        }
+        let key = key.map(str::to_owned);
+        Ok(Self {
+            cosign,
+            key,
+            plain_http,
+        })
+    }
+
+    /// Signs an artifact in a registry, and every image of an index.
+    pub(super) fn sign(&self, reference: &str) -> Result<()> {
+        run(self.in_registry("sign").args(["--recursive", reference]))
+    }
+
+    /// Attaches a bill of materials to an image, as a signed attestation.
+    pub(super) fn attest(&self, reference: &str, sbom: &Path) -> Result<()> {
+        let mut command = self.in_registry("attest");
+        run(command
+            .args(["--type", "cyclonedx", "--predicate"])
+            .arg(sbom)
+            .arg(reference))
+    }
+
+    /// Writes the signature of a file to `FILE.bundle`.
+    pub(super) fn sign_file(&self, file: &Path) -> Result<()> {
+        let bundle = file.with_added_extension("bundle");
+        run(self
+            .command("sign-blob")
+            .arg("--bundle")
+            .arg(bundle)
+            .arg(file))
+    }
+
+    fn in_registry(&self, verb: &str) -> Command {
+        let mut command = self.command(verb);
+        command.args(self.plain_http.then_some("--allow-http-registry"));
+        command
+    }
+
+    fn command(&self, verb: &str) -> Command {
+        let mut command = Command::new(&self.cosign);
+        // The defaults of cosign 2, so that cosign 3 writes the same formats.
+        command.args([
+            verb,
+            "--yes",
+            "--use-signing-config=false",
+            "--new-bundle-format=false",
+        ]);
+        if let Some(key) = &self.key {
+            command.args(["--key", key, "--tlog-upload=false"]);
+        }
+        command
+    }
+}
+
+/// Runs cosign on the terminal, where keyless signing asks for a login.
+fn run(command: &mut Command) -> Result<()> {
+    let status = command
+        .stdout(std::io::stderr())
+        .status()
+        .context("cannot start cosign")?;
+    ensure!(status.success(), "cosign ended with {status}");
+    Ok(())
+}

@@ -1,0 +1,211 @@
+//! Each row of `docs/differences.md` names the tests that hold it, in a comment at its end with `; ` between them, and
+//! these are there.
+//!
+//! A test is named by its file, from the root of the checkout, and what stands in it, with `::` between them: the
+//! function of a test in Rust; the name of a scenario in a text file; a mistake that the
+//! simulator must find, in the list of the core; a command of a page that is run.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+use quorate_e2e::docs::{DOCS, root};
+use quorate_e2e::twin::scenarios;
+
+const PAGE: &str = "docs/differences.md";
+const PROTOCOL_SCENARIOS: &str = "server/core/tests/scenarios";
+const MISTAKES: &str = "server/core/src/bugs.rs";
+
+/// A row of a table.
+#[derive(Debug, Default)]
+struct Row {
+    /// What its first cell says.
+    what: String,
+    /// How many cells it has.
+    cells: usize,
+    /// The tests in its last comment.
+    tests: Vec<String>,
+}
+
+/// The rows of the tables on a page, without their heads.
+fn rows(page: &str) -> Vec<Row> {
+    let mut rows: Vec<Row> = Vec::new();
+    let mut is_row = false;
+    for event in Parser::new_ext(page, Options::ENABLE_TABLES) {
+        if let Event::Start(Tag::TableRow) = event {
+            is_row = true;
+            rows.push(Row::default());
+        } else if let Event::End(TagEnd::TableRow) = event {
+            is_row = false;
+        }
+        let Some(row) = rows.last_mut().filter(|_| is_row) else {
+            continue;
+        };
+        if let Event::Start(Tag::TableCell) = event {
+            row.cells += 1;
+        } else if let Event::Code(words) | Event::Text(words) = &event
+            && row.cells == 1
+        {
+            row.what.push_str(words);
+        } else if let Event::InlineHtml(comment) = &event {
+            let tests = comment.strip_prefix("<!-- ");
+            let tests = tests.and_then(|tests| tests.strip_suffix(" -->"));
+            let tests = tests.unwrap_or_default().split("; ");
+            row.tests = tests.map(str::to_owned).collect();
+        }
+    }
+    rows
+}
+
+/// Whether a source in Rust has a test of this name, one that is run.
+fn has_test(source: &str, name: &str) -> bool {
+    let (mut is_test, mut is_ignored) = (false, false);
+    for line in source.lines().map(str::trim_start) {
+        is_test |= line.starts_with("#[test]") || line.starts_with("#[tokio::test");
+        is_ignored |= line.starts_with("#[ignore");
+        let line = line.strip_prefix("async ").unwrap_or(line);
+        if let Some(function) = line.strip_prefix("fn ") {
+            if is_test && !is_ignored && function.split('(').next() == Some(name) {
+                return true;
+            }
+            (is_test, is_ignored) = (false, false);
+        }
+    }
+    false
+}
+
+/// The mistakes that the core can make: one a line, in the list that the macro of this name is given.
+fn mistakes(source: &str) -> BTreeSet<&str> {
+    let (_, list) = source.split_once("\nbugs! {\n").unwrap_or_default();
+    let (list, _) = list.split_once("\n}").unwrap_or_default();
+    let names = list.lines().map(str::trim);
+    names.filter_map(|line| line.strip_suffix(';')).collect()
+}
+
+/// Whether a page shows what this command prints.
+fn shows(page: &str, command: &str) -> bool {
+    let mut is_run = false;
+    for line in page.lines() {
+        if let Some(language) = line.strip_prefix("```") {
+            is_run = language == "console";
+        } else if is_run && line.strip_prefix("$ ") == Some(command) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Finds a test by its name.
+fn find(test: &str) -> Result<()> {
+    let (file, name) = test.split_once("::").context("write FILE::NAME")?;
+    let source = fs::read_to_string(root().join(file)).context("there is no such file")?;
+    let is_there = if file == MISTAKES {
+        mistakes(&source).contains(name)
+    } else if [scenarios::DIRECTORY, PROTOCOL_SCENARIOS]
+        .iter()
+        .any(|folder| file.starts_with(folder))
+    {
+        let mut names = source
+            .lines()
+            .filter_map(|line| line.strip_prefix("scenario "));
+        file.ends_with(".txt") && names.any(|found| found == name)
+    } else if file
+        .strip_prefix(DOCS)
+        .is_some_and(|page| page.ends_with(".md"))
+    {
+        // Others than those directly in this directory are not run.
+        file.matches('/').count() == 1 && shows(&source, name)
+    } else {
+        file.ends_with(".rs") && has_test(&source, name)
+    };
+    ensure!(is_there, "it has no test of this name");
+    Ok(())
+}
+
+/// What is wrong with the rows of a page.
+fn wrong(page: &str) -> Vec<String> {
+    let mut wrong = Vec::new();
+    for Row { what, tests, .. } in rows(page) {
+        if tests.is_empty() {
+            wrong.push(format!("{what}: no comment names its tests"));
+        }
+        let errors = tests
+            .iter()
+            .filter_map(|test| Some((test, find(test).err()?)));
+        wrong.extend(errors.map(|(test, why)| format!("{what}: {test}: {why:#}")));
+    }
+    wrong
+}
+
+#[test]
+fn each_difference_has_its_test() {
+    let page = fs::read_to_string(root().join(PAGE)).unwrap();
+    assert!(rows(&page).len() > 70, "{} rows", rows(&page).len());
+    let wrong = wrong(&page);
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn each_vulnerability_has_its_test() {
+    let page = fs::read_to_string(root().join("docs/cves.md")).unwrap();
+    assert!(rows(&page).len() > 15, "{} rows", rows(&page).len());
+    let wrong = wrong(&page);
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn tests_that_there_are_not_are_found() {
+    const HERE: &str = "xtask/tests/docs/differences.rs";
+    const CREATES: &str = "e2e/twin/creates.txt";
+    let row = |tests: &str| format!("| what | here |\n|---|---|\n| `a` thing | so{tests} |\n");
+    let named = |tests: &str| row(&format!(" <!-- {tests} -->"));
+    for good in [
+        format!("{HERE}::tests_that_there_are_not_are_found"),
+        format!("{HERE}::each_difference_has_its_test; {MISTAKES}::skip_trunc"),
+        format!("{CREATES}::a write that does not decode is refused"),
+        "docs/cli.md::quorate cli get /app".to_owned(),
+    ] {
+        assert_eq!(wrong(&named(&good)), Vec::<String>::new());
+    }
+    assert_eq!(wrong(&row("")), ["a thing: no comment names its tests"]);
+    for (bad, why) in [
+        ("the simulator".to_owned(), "write FILE::NAME"),
+        (HERE.to_owned(), "write FILE::NAME"),
+        ("xtask/tests/docs/no_such.rs::a".to_owned(), "no such file"),
+        (
+            format!("{HERE}::each_difference_has_its"),
+            "no test of this name",
+        ),
+        // A function, and no test.
+        (format!("{HERE}::has_test"), "no test of this name"),
+        (format!("{MISTAKES}::skip"), "no test of this name"),
+        (format!("{MISTAKES}::Bugs"), "no test of this name"),
+        (format!("{CREATES}::a write"), "no test of this name"),
+        (format!("{CREATES}::delete"), "no test of this name"),
+        (
+            "docs/cli.md::quorate cli get".to_owned(),
+            "no test of this name",
+        ),
+        (
+            "docs/development.md::./run docs".to_owned(),
+            "no test of this name",
+        ),
+    ] {
+        let found = wrong(&named(&bad));
+        assert!(
+            found.len() == 1 && found[0].contains(why),
+            "{bad}: {found:?}"
+        );
+        assert!(found[0].starts_with("a thing: "), "{found:?}");
+    }
+}
+
+#[test]
+fn only_functions_that_are_run_are_tests() {
+    let source = "#[test]\n#[expect(\n    lint,\n    reason = \"x\"\n)]\nfn one() {}\n\
+                  #[tokio::test]\nasync fn two() {}\nfn three() {}\n\
+                  #[test]\n#[ignore]\nfn four() {}\n// #[test]\nfn five() {}\n";
+    let found = ["one", "two", "three", "four", "five"].map(|name| has_test(source, name));
+    assert_eq!(found, [true, true, false, false, false]);
+}
