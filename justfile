@@ -64,7 +64,7 @@ audit:
 cross triple="aarch64-apple-darwin":
     CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
         ZIG_TARGET={{ replace(replace(triple, "apple-darwin", "macos"), "unknown-", "") }} \
-        cargo check --workspace --all-targets --target {{ triple }}
+        cargo check --workspace --all-targets --keep-going --target {{ triple }}
 
 # Fix formatting and generated files.
 fix:

@@ -6,20 +6,23 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
-use rustix::net::netdevice::name_to_index;
-use rustix::net::{AddressFamily, SocketType, socket};
-
-/// The number of a network interface, by itself or by its name.
+/// The index of a network interface, given as a number or a name.
 fn interface(name: &str) -> io::Result<u32> {
-    if let Ok(number) = name.parse() {
-        return Ok(number);
-    }
-    let named = |e: rustix::io::Errno| {
-        let e = io::Error::from(e);
-        io::Error::new(e.kind(), format!("network interface {name:?}: {e}"))
-    };
-    let any = socket(AddressFamily::INET, SocketType::DGRAM, None).map_err(named)?;
-    name_to_index(&any, name).map_err(named)
+    let index = name.parse().or_else(|_| interface_index(name));
+    index.map_err(|e| io::Error::new(e.kind(), format!("network interface {name:?}: {e}")))
+}
+
+#[cfg(target_os = "linux")]
+fn interface_index(name: &str) -> io::Result<u32> {
+    use rustix::net::{AddressFamily, SocketType, netdevice, socket};
+    let any = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
+    Ok(netdevice::name_to_index(&any, name)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn interface_index(_: &str) -> io::Result<u32> {
+    let why = "names are supported only on Linux; write its number";
+    Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
 
 /// An address as it is written, with `%eth0` behind one of IPv6 that counts on one interface only; `None`: a name.

@@ -6,7 +6,6 @@
 
 use std::future::Future;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -16,13 +15,7 @@ use hickory_resolver::config::{LookupIpStrategy, ResolveHosts, ResolverConfig, R
 use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{RData, Record, RecordType};
-use hickory_resolver::system_conf::parse_resolv_conf;
 use tokio::time::sleep;
-
-use zk_wire::text_file::text_of;
-
-/// Name servers, search domains and options.
-const FILE: &str = "/etc/resolv.conf";
 
 /// How long a server may be silent before the next one is asked as well.
 const TURN: Duration = Duration::from_secs(1);
@@ -32,19 +25,31 @@ const ANSWER_MAX: Duration = Duration::from_secs(4);
 
 type Conf = (ResolverConfig, ResolverOpts);
 
-/// The file as it was read last: what is wrong with it is logged once.
-static KNOWN: Mutex<Option<(Vec<u8>, Conf)>> = Mutex::new(None);
-
+#[cfg(not(target_vendor = "apple"))]
 fn conf() -> Result<Conf, String> {
+    use std::sync::{Mutex, PoisonError};
+
+    /// Name servers, search domains and options.
+    const FILE: &str = "/etc/resolv.conf";
+    /// The last content of the file, so that its errors are logged once.
+    static KNOWN: Mutex<Option<(Vec<u8>, Conf)>> = Mutex::new(None);
+
     let raw = std::fs::read(FILE).map_err(|e| format!("{FILE}: {e}"))?;
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((_, conf)) = known.as_ref().filter(|(before, _)| *before == raw) {
         return Ok(conf.clone());
     }
-    let conf = parse_resolv_conf(text_of(&raw))
+    let conf = hickory_resolver::system_conf::parse_resolv_conf(zk_wire::text_file::text_of(&raw))
         .map_err(|e| format!("/etc/hosts does not have it, and {FILE} cannot be read: {e}"))?;
     *known = Some((raw, conf.clone()));
     Ok(conf)
+}
+
+/// macOS keeps its name servers in the System Configuration store.
+#[cfg(target_vendor = "apple")]
+fn conf() -> Result<Conf, String> {
+    hickory_resolver::system_conf::read_system_conf()
+        .map_err(|e| format!("/etc/hosts does not have it, and the name servers are unknown: {e}"))
 }
 
 /// The addresses of `host`, those of IPv4 first.
@@ -128,13 +133,14 @@ async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
     Err(why)
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(target_vendor = "apple")))]
 mod tests {
     use std::net::Ipv4Addr;
 
     use hickory_resolver::config::{ConnectionConfig, NameServerConfig};
     use hickory_resolver::proto::op::{Message, ResponseCode};
     use hickory_resolver::proto::rr::rdata::{A, PTR};
+    use hickory_resolver::system_conf::parse_resolv_conf;
     use tokio::net::UdpSocket;
     use tokio::time::Instant;
 

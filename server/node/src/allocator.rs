@@ -6,6 +6,7 @@ use std::time::Duration;
 
 /// What many clients held at once is in small pieces between those that stay. glibc keeps such memory for good and a
 /// server then has several times what it needs; this one gives it back.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

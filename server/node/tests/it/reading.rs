@@ -2,8 +2,6 @@
 
 use std::net::TcpStream;
 
-use rustix::fs::{CWD, FileType, Mode, mknodat};
-
 use crate::process::{Server, free_ports, page, wait_for, write_config};
 
 #[test]
@@ -15,7 +13,13 @@ fn a_server_that_reads_its_data_is_neither_dead_nor_ready_nor_empty() {
     std::fs::create_dir(&files).unwrap();
     // A snapshot that takes as long as the test wants: nobody writes to this pipe.
     let snapshot = files.join("snapshot.1");
-    mknodat(CWD, &snapshot, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
+    assert!(
+        std::process::Command::new("mkfifo")
+            .arg(&snapshot)
+            .status()
+            .unwrap()
+            .success()
+    );
     let mut server = Server::start(&config);
     wait_for("the admin port", || TcpStream::connect(&server.admin).ok());
 
