@@ -32,6 +32,10 @@ const FAILURES: [&str; 5] = [
     "SSLException",
 ];
 
+/// What Apache logs if the other server shows no certificate. A server that is still starting can cause it once.
+const SILENT_FAILURE: &str = "Exception reading or writing challenge";
+const SILENT_FAILURES_MIN: usize = 4;
+
 /// What to run.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
@@ -224,7 +228,9 @@ fn as_peer(kind: Kind, case: &Case, files: &Files) -> Result<Outcome> {
         {
             Ok((true, logs))
         } else if cause.map_or(
-            has_ended || FAILURES.iter().any(|failure| logs.contains(failure)),
+            has_ended
+                || logs.matches(SILENT_FAILURE).count() >= SILENT_FAILURES_MIN
+                || FAILURES.iter().any(|failure| logs.contains(failure)),
             |cause| logs.contains(cause),
         ) {
             Ok((false, logs))
