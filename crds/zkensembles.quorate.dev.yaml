@@ -39,6 +39,10 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       type: string
+    - description: The state of the backup
+      jsonPath: .status.conditions[?(@.type=='BackupHealthy')].reason
+      name: Backup
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -139,9 +143,9 @@ spec:
                 - message: "a backup needs either url or volume: write for example url: s3://backups/orders, or volume: {claimName: backups}"
                   rule: has(self.url) != has(self.volume)
               bootstrap:
-                description: >-
-                  How the ensemble gets its first data. Empty by default. It has no effect where
-                  the volumes have data.
+                description: |-
+                  How the ensemble gets its first data. Empty by default. It has no effect where the volumes have data, and can be
+                  removed once the ensemble is ready.
                 nullable: true
                 properties:
                   fromBackup:
@@ -175,6 +179,25 @@ spec:
                         x-kubernetes-validations:
                         - message: "backups may only use Secrets and service accounts whose name ends in -quorate-backup: create one, for example NAME-quorate-backup"
                           rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?-quorate-backup$')
+                      logVolume:
+                        description: The `dataLogDir` of that server, if it has one. It may be on the same volume.
+                        nullable: true
+                        properties:
+                          claimName:
+                            description: PersistentVolumeClaim in the ensemble's namespace.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          path:
+                            description: Directory on the volume, e.g. `backups/orders`. Defaults to the whole volume.
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "volume.path must be a directory on the volume without a leading slash: write for example backups/orders"
+                              rule: self.matches('^([A-Za-z0-9_][A-Za-z0-9._-]*(/[A-Za-z0-9_][A-Za-z0-9._-]*)*)?$')
+                        required:
+                        - claimName
+                        type: object
                       serviceAccountName:
                         description: |-
                           A service account with an identity of the cloud, instead of credentials. Its name must end in
@@ -228,6 +251,8 @@ spec:
                       rule: has(self.url) != has(self.volume)
                     - message: "fromBackup can have at or zxid, not both: remove one of them"
                       rule: "!has(self.at) || !has(self.zxid)"
+                    - message: "fromBackup.logVolume needs volume, with the dataDir of the same server: add volume, or remove logVolume"
+                      rule: "!has(self.logVolume) || has(self.volume)"
                   fromEnsemble:
                     description: A running ensemble that is migrated with its sessions. `migration` says how far.
                     nullable: true
@@ -403,6 +428,20 @@ spec:
                   new servers only follow.
                 nullable: true
                 properties:
+                  acceptRisks:
+                    description: |-
+                      Risks that do not block the switch. Unfenced: no admission policy keeps old servers from starting again, which can
+                      lose writes. EphemeralStorage: the old servers have no volumes. DifferentSettings: `config` lacks settings of the
+                      old servers.
+                    items:
+                      description: A risk that blocks the switch until the user accepts it.
+                      enum:
+                      - Unfenced
+                      - EphemeralStorage
+                      - DifferentSettings
+                      type: string
+                    maxItems: 8
+                    type: array
                   stage:
                     default: Follow
                     description: |-
@@ -3557,8 +3596,17 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  selectors:
+                    additionalProperties:
+                      additionalProperties:
+                        type: string
+                      type: object
+                    description: >-
+                      The original selectors of the old client Services, by Service. They are
+                      restored on the way back.
+                    type: object
                   services:
-                    description: The old Services. They lead to the new servers after the switch.
+                    description: The old Services. They route to the new servers after the switch.
                     items:
                       type: string
                     type: array
@@ -3775,9 +3823,17 @@ spec:
         - message: >-
             bootstrap cannot be changed, because it says how the ensemble began; set it
             back to its old value, or create a new ZkEnsemble with the other one
+          rule: "!has(self.spec.bootstrap) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)"
+        - message: >-
+            bootstrap cannot be removed while it has an effect; wait until the ensemble is
+            ready and its backup is healthy, and after a migration delete the old Services
+            first
           rule: >-
-            has(self.spec.bootstrap) == has(oldSelf.spec.bootstrap) &&
-            (!has(self.spec.bootstrap) || self.spec.bootstrap == oldSelf.spec.bootstrap)
+            has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) ||
+            (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete &&
+            (!has(oldSelf.status.migration) || !has(oldSelf.status.migration.services)) &&
+            (!has(oldSelf.status.conditions) || oldSelf.status.conditions.all(condition,
+            condition.type != 'BackupHealthy' || condition.status == 'True')))
         - message: "migration has no effect without bootstrap.fromEnsemble: remove it, or create a new ZkEnsemble with both"
           rule: "!has(self.spec.migration) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.fromEnsemble))"
     served: true

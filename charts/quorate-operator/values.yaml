@@ -40,9 +40,10 @@ rbac:
   # Add permissions for ensembles to the Kubernetes roles view, edit and admin.
   aggregate: true
 
-# An admission policy for migrations from a running ensemble: it refuses the pod of an old server whose vote has moved.
+# Admission policies for migrations from a running ensemble. They refuse the pod of an old server whose vote has moved,
+# and the deletion of a ZkEnsemble in the middle of its migration. Without them, a switch does not begin.
 migrationPolicy:
-  enabled: false
+  enabled: true
 
 # DNS domain of the cluster.
 clusterDomain: cluster.local

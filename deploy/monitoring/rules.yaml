@@ -466,6 +466,8 @@ groups:
         max by (namespace, ensemble) (zke_condition{type="QuorumAvailable", status="False"}) * 0
       )
       unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
+      or on (namespace, ensemble)
+      max by (namespace, ensemble) (zke_condition{type="QuorumAvailable", status="False", reason="NoLeader"}) * 0
     for: 1m
     labels:
       severity: critical

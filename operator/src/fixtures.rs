@@ -248,6 +248,7 @@ pub(crate) fn voter(
         report: Some(MemberReport {
             server_id: id,
             peer_failure: None,
+            duplicate_id: None,
             instance_id: "first".to_owned(),
             role: if id == leader {
                 ReportedRole::Leader

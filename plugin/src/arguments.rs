@@ -129,8 +129,14 @@ pub struct Recover {
 /// `migrate`.
 #[derive(Debug, Args)]
 pub struct Migrate {
-    /// Name of the ensemble, which has spec.bootstrap.fromEnsemble
+    /// Name of the ensemble, which has spec.bootstrap.fromEnsemble; or the word plan
     pub name: String,
+    /// After the word plan: inspect the servers of this StatefulSet, and print the ZkEnsemble to apply
+    #[arg(value_name = "STATEFULSET", conflicts_with_all = ["back", "finish", "dry_run", "yes"])]
+    pub stateful_set: Option<String>,
+    /// With plan: name of the new ensemble [default: STATEFULSET-quorate]
+    #[arg(long = "name", value_name = "NAME", requires = "stateful_set")]
+    pub new_name: Option<String>,
     /// Give the votes back to the old servers
     #[arg(long, conflicts_with = "finish")]
     pub back: bool,
@@ -254,6 +260,7 @@ mod tests {
             "x restart orders --timeout-s 0",
             "x recover orders --yes",
             "x migrate orders --back --finish",
+            "x migrate plan zookeeper --yes",
             "x recover orders --yes --from orders-voter-0",
             "x zk orders --tls-key key.pem",
         ] {

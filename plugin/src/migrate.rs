@@ -1,5 +1,8 @@
 //! `kubectl quorate migrate`: shows what a switch would do, asks the operator for it, and follows it.
 
+mod inspect;
+mod plan;
+
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -10,6 +13,7 @@ use quorate_crd::{
     MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, ZkEnsemble,
     condition_type,
 };
+use quorate_preflight::Installation;
 use serde_json::json;
 
 use crate::arguments::Migrate;
@@ -26,6 +30,18 @@ const SETS: &str = "statefulsets.apps";
 /// # Errors
 /// When there is no migration, something is in its way, the person did not agree, or it takes too long.
 pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
+    match &asked.stateful_set {
+        None => advance(cluster, asked).await,
+        Some(set) if asked.name == "plan" => {
+            plan::run(cluster, set, asked.new_name.as_deref()).await
+        }
+        Some(set) => Err(Failure::Migration(format!(
+            "unexpected argument {set:?}; to inspect a StatefulSet, run kubectl quorate migrate plan STATEFULSET"
+        ))),
+    }
+}
+
+async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
     let name = &asked.name;
     let object = cluster.ensemble(name).await?;
     let (set, status) = migration(&object).map_err(Failure::Migration)?;
@@ -38,18 +54,18 @@ pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
         return Err(Failure::Migration(why));
     }
     let sets: Api<StatefulSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    let old = sets.get_metadata_opt(set).await;
+    let old = sets.get_opt(set).await;
     let old = old.map_err(|error| cluster.asked("get", SETS).failed(&error))?;
-    let owners = old.iter().flat_map(kube::ResourceExt::owner_references);
-    let owner = owners.map(|o| format!("{} {}", o.kind, o.name)).next();
+    let old = old.map(|set| Installation {
+        set,
+        ..Installation::default()
+    });
+    let pauses = old.as_ref().map(plan::pauses).unwrap_or_default();
     // This command gives the permission itself.
     let blockers = status.blockers.iter();
     let blockers = blockers.filter(|blocker| !blocker.contains(MIGRATE_TO_ANNOTATION));
     let blockers: Vec<String> = blockers.map(|blocker| clean(blocker)).collect();
-    anstream::print!(
-        "{}",
-        preview(set, status, stage, owner.as_deref(), &blockers)
-    );
+    anstream::print!("{}", preview(set, status, stage, &pauses, &blockers));
     // A migration that has begun may be on hold, and must be able to go on or back.
     let begins = stage != MigrationStage::Follow && status.state == MigrationState::Following;
     if begins && !blockers.is_empty() {
@@ -74,6 +90,14 @@ pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
         match progress(&cluster.ensemble(name).await?, stage) {
             Ok(done) => {
                 anstream::println!("{done}");
+                if let Some(old) = old.filter(|_| stage == MigrationStage::Finish) {
+                    let servers = object.status.as_ref().and_then(|s| s.formation.as_ref());
+                    let servers = servers.map_or(0, |formation| formation.voters.into());
+                    anstream::println!(
+                        "\n{}",
+                        plan::retirement(&old, servers, &status.services).join("\n")
+                    );
+                }
                 return Ok(0);
             }
             Err(state) => wait.pending(state).await?,
@@ -103,7 +127,7 @@ fn preview(
     set: &str,
     status: &MigrationStatus,
     stage: MigrationStage,
-    owner: Option<&str>,
+    pauses: &[String],
     blockers: &[String],
 ) -> String {
     let mut lines = vec![format!("State of the migration: {}", status.state.as_str())];
@@ -123,15 +147,17 @@ fn preview(
         ));
     } else if status.state != MigrationState::Switched {
         lines.extend([
-            format!("The pods of {set} are stopped one at a time, the leader last. Their volumes stay."),
-            "A new server takes the vote of each. Clients reconnect, and keep their sessions.".to_owned(),
-            format!("These Services lead to the new servers: {services}"),
-            String::new(),
-            "Make sure first:".to_owned(),
-            format!("  - Nothing scales {set} back up: pause {}.", owner.unwrap_or("Helm, Argo CD or Flux for it")),
-            "  - The operator's chart has migrationPolicy.enabled, which refuses old pods that start again.".to_owned(),
-            "  - spec.config has the old settings for session timeouts, logins, skipACL and TTL nodes.".to_owned(),
+            format!(
+                "The pods of {set} are stopped one at a time, the leader last. Their volumes stay."
+            ),
+            "A new server takes the vote of each. Clients reconnect, and keep their sessions."
+                .to_owned(),
+            format!("These Services route to the new servers: {services}"),
         ]);
+        if !pauses.is_empty() {
+            lines.push(String::new());
+            lines.extend_from_slice(pauses);
+        }
     }
     if stage == MigrationStage::Finish {
         lines.push(
@@ -164,10 +190,7 @@ fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String
             Ok("the old servers have all votes".to_owned())
         }
         (MigrationStage::Switch, Some(MigrationState::Switched)) => Ok(message),
-        (_, Some(MigrationState::Finished)) => Ok(
-            "the migration is finished; the old StatefulSet and its volumes can be deleted"
-                .to_owned(),
-        ),
+        (_, Some(MigrationState::Finished)) => Ok("the migration is finished".to_owned()),
         _ => Err(message),
     }
 }
@@ -191,13 +214,21 @@ mod tests {
             ..MigrationStatus::default()
         };
         let blockers = ["zk-1 is not ready".to_owned()];
-        let show = |stage| preview("zk", &status, stage, Some("ZookeeperCluster zk"), &blockers);
+        let show = |stage| {
+            preview(
+                "zk",
+                &status,
+                stage,
+                &["Pause its owner".to_owned()],
+                &blockers,
+            )
+        };
         let switch = show(MigrationStage::Switch);
         for part in [
             "\n  zk-0: server 1, leader",
             "ZooKeeper 3.8.4\n",
             "servers: zk, zk-headless\n",
-            "pause ZookeeperCluster zk.",
+            "\nPause its owner\n",
             "In the way:\n  - zk-1 is not ready\n",
         ] {
             assert!(switch.contains(part), "{switch}");

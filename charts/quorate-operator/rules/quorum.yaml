@@ -42,7 +42,8 @@ groups:
             are possible.
 
       - alert: ZkQuorumLost
-        # The servers say it while they run, the operator also when there are none.
+        # The servers say it while they run, the operator also when there are none. In a migration, only the operator
+        # sees all voters.
         expr: |
           (
             ensemble:zk_synced_voters:current
@@ -54,6 +55,8 @@ groups:
             max by (namespace, ensemble) (zke_condition{type="QuorumAvailable", status="False"}) * 0
           )
           unless on (namespace, ensemble) zke_operation_in_progress{operation="Forming"}
+          or on (namespace, ensemble)
+          max by (namespace, ensemble) (zke_condition{type="QuorumAvailable", status="False", reason="NoLeader"}) * 0
         for: $(quorumLost.for)
         labels:
           severity: critical

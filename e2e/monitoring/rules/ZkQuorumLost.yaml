@@ -176,3 +176,12 @@ tests:
       - eval_time: 12m
         alertname: ZkQuorumLost
         exp_alerts: []
+  - name: a migration has no leader
+    interval: 30s
+    input_series:
+      - {series: 'zke_operation_in_progress{namespace="shop",ensemble="orders",operation="Forming"}', values: 1x20}
+      - {series: 'zke_condition{namespace="shop",ensemble="orders",type="QuorumAvailable",status="False",reason="NoLeader"}', values: 1x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ZkQuorumLost",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]

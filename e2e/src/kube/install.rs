@@ -106,18 +106,6 @@ pub(super) fn upgrade(kubectl: &Kubectl, chart: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Adds the chart's admission policy for migrations to the release.
-pub(super) fn migration_policy(kubectl: &Kubectl) -> Result<()> {
-    helm(kubectl, |command| {
-        command
-            .args(["upgrade", "quorate"])
-            .arg(repository_file(CHART));
-        command.args(["--namespace", OPERATOR_NAMESPACE, "--reuse-values"]);
-        command.args(["--set", "migrationPolicy.enabled=true"]);
-    })?;
-    Ok(())
-}
-
 /// Lets the chart test itself.
 pub(super) fn test(kubectl: &Kubectl) -> Result<()> {
     helm(kubectl, |command| {

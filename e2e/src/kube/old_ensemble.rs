@@ -1,10 +1,11 @@
 //! Three servers of Apache ZooKeeper in a StatefulSet, with a headless Service and one for clients, as charts and
 //! operators arrange them. The nodes are this machine, so the pods mount its Java instead of having an image with one.
 
+pub(super) mod owner;
 pub(super) mod stackable;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -17,12 +18,16 @@ use crate::shell;
 /// Number of servers.
 pub(super) const SERVERS: usize = 3;
 
+/// The ConfigMap with the settings of pravega's servers.
+const CONFIG_MAP: &str = "zookeeper-configmap";
+
 /// Whose arrangement of servers it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// Static members.
+    /// A Helm release with static members, settings in variables, and a NetworkPolicy.
     Bitnami,
-    /// Dynamic members, and pods that start in order.
+    /// An operator's object with dynamic members, settings in a ConfigMap, pods that start in order, and DNS names for
+    /// ready pods only.
     Pravega,
     /// Static members, with TLS between them and for clients.
     Stackable,
@@ -65,20 +70,64 @@ impl Origin {
 
     /// The specs of the Services by their names.
     fn services(self) -> Vec<(String, Value)> {
-        if self == Self::Stackable {
-            return stackable::services();
-        }
-        let port = |name: &str, port: u16| json!({"name": format!("tcp-{name}"), "port": port, "targetPort": name});
-        let ports = [
-            port("client", 2181),
-            port("follower", 2888),
-            port("election", 3888),
-        ];
-        let for_clients = json!({"selector": {"app": self.set()}, "ports": [port("client", 2181)]});
+        let selector = json!({"app": self.set()});
+        let (headless, for_clients) = match self {
+            Self::Stackable => return stackable::services(),
+            Self::Bitnami => {
+                let port = |(name, port)| json!({"name": format!("tcp-{name}"), "port": port, "targetPort": name});
+                let ports = [("client", 2181), ("follower", 2888), ("election", 3888)].map(port);
+                (
+                    self.headless_spec(&ports),
+                    json!({"selector": selector, "ports": ports}),
+                )
+            }
+            Self::Pravega => {
+                let port = |(name, port)| json!({"name": format!("tcp-{name}"), "port": port});
+                let ports = [
+                    ("client", 2181),
+                    ("quorum", 2888),
+                    ("leader-election", 3888),
+                    ("metrics", 7000),
+                ]
+                .map(port);
+                (
+                    json!({"selector": selector, "clusterIP": "None", "ports": ports}),
+                    json!({"selector": selector, "ports": [port(("client", 2181))]}),
+                )
+            }
+        };
         vec![
-            (self.headless(), self.headless_spec(&ports)),
+            (self.headless(), headless),
             (self.service().to_owned(), for_clients),
         ]
+    }
+
+    /// The objects beside the StatefulSet and the Services that a migration reads.
+    fn other_objects(self) -> Option<Value> {
+        let own = json!({"matchLabels": {"app": self.set()}});
+        match self {
+            Self::Bitnami => Some(json!({
+                "apiVersion": "networking.k8s.io/v1",
+                "kind": "NetworkPolicy",
+                "metadata": {"name": self.set()},
+                "spec": {
+                    "podSelector": own,
+                    "policyTypes": ["Ingress", "Egress"],
+                    "egress": [{}],
+                    "ingress": [
+                        {"ports": [{"port": 2181}]},
+                        {"ports": [{"port": 2888}, {"port": 3888}], "from": [{"podSelector": own}]},
+                    ],
+                },
+            })),
+            Self::Pravega => Some(json!({
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": CONFIG_MAP},
+                "data": {"zoo.cfg": "dataDir=/data\nmaxClientCnxns=0\nskipACL=yes\ntickTime=2000\n"},
+            })),
+            Self::Stackable => None,
+        }
     }
 
     fn headless_spec(self, ports: &[Value]) -> Value {
@@ -110,6 +159,9 @@ impl OldEnsemble<'_> {
             let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec});
             kubectl.apply(namespace, &service)?;
         }
+        if let Some(object) = self.origin.other_objects() {
+            kubectl.apply(namespace, &object)?;
+        }
         let mut set = self.stateful_set(namespace, image)?;
         let mut authority = None;
         if self.origin == Origin::Stackable {
@@ -120,8 +172,8 @@ impl OldEnsemble<'_> {
         Ok(authority)
     }
 
-    fn stateful_set(self, namespace: &str, image: &str) -> Result<Value> {
-        let java = fs::canonicalize(shell::find("java").context("java is not installed")?)?;
+    /// The directories of this machine that a pod needs to run Java.
+    fn host_paths(self, java: &Path) -> Result<Vec<PathBuf>> {
         let mut paths = vec![self.jars.to_owned(), apache::java_sources()];
         paths.extend(["/usr", "/bin", "/lib", "/lib64"].map(Into::into));
         // Debian keeps the settings of Java in /etc.
@@ -131,13 +183,18 @@ impl OldEnsemble<'_> {
                 paths.push(entry.path());
             }
         }
+        let home = java.ancestors().nth(2);
         paths.extend(
-            java.ancestors()
-                .nth(2)
-                .filter(|home| !home.starts_with("/usr"))
+            home.filter(|home| !home.starts_with("/usr"))
                 .map(Into::into),
         );
         paths.retain(|path| path.exists());
+        Ok(paths)
+    }
+
+    fn stateful_set(self, namespace: &str, image: &str) -> Result<Value> {
+        let java = fs::canonicalize(shell::find("java").context("java is not installed")?)?;
+        let paths = self.host_paths(&java)?;
         let named = || {
             paths
                 .iter()
@@ -147,7 +204,11 @@ impl OldEnsemble<'_> {
         let volumes = named().map(|(name, path)| json!({"name": name, "hostPath": {"path": path}}));
         let mounts =
             named().map(|(name, path)| json!({"name": name, "mountPath": path, "readOnly": true}));
-        let mounts = mounts.chain([json!({"name": "data", "mountPath": "/data"})]);
+        let conf = json!({"name": "conf", "configMap": {"name": CONFIG_MAP, "optional": true}});
+        let volumes = volumes.chain([conf]);
+        let mounts = mounts.chain(
+            ["data", "conf"].map(|name| json!({"name": name, "mountPath": format!("/{name}")})),
+        );
         let script = self.script(namespace, &java);
         let ports = [
             ("client", self.origin.client_port()),
@@ -159,6 +220,7 @@ impl OldEnsemble<'_> {
             "name": "zookeeper",
             "image": image,
             "command": ["/bin/sh", "-c", script],
+            "env": [{"name": "JVMFLAGS", "value": "-Djute.maxbuffer=8388608"}, {"name": "ZOO_MAX_CLIENT_CNXNS", "value": "0"}],
             "ports": ports.map(|(name, port)| json!({"name": name, "containerPort": port})),
             "readinessProbe": {"tcpSocket": {"port": "client"}, "periodSeconds": 1},
             "securityContext": {"runAsUser": 0},
@@ -167,7 +229,7 @@ impl OldEnsemble<'_> {
         Ok(json!({
             "apiVersion": "apps/v1",
             "kind": "StatefulSet",
-            "metadata": {"name": name},
+            "metadata": {"name": name, "annotations": {"meta.helm.sh/release-name": name}},
             "spec": {
                 "replicas": SERVERS,
                 "serviceName": self.origin.headless(),
@@ -202,7 +264,7 @@ impl OldEnsemble<'_> {
              first=-Dsun.net.inetaddr.negative.ttl=0\n\
              fi\n\
              {}\
-             exec {} $first -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData \
+             exec {} $first $JVMFLAGS -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData \
              -Dlogback.configurationFile={}/logback.xml -cp '{}/*' \
              org.apache.zookeeper.server.quorum.QuorumPeerMain /data/zoo.cfg\n",
             awaited
@@ -227,6 +289,7 @@ impl OldEnsemble<'_> {
             "dataDir=/data\\nmaxClientCnxns=0\\nadmin.enableServer=false\\npreAllocSize=1024"
                 .to_owned(),
             format!("reconfigEnabled={}", self.is_dynamic()),
+            format!("skipACL={}", if self.is_dynamic() { "yes" } else { "no" }),
             match self.origin {
                 Origin::Bitnami | Origin::Pravega => {
                     "tickTime=2000\\ninitLimit=10\\nsyncLimit=5".to_owned()

@@ -15,7 +15,7 @@ fn bindings(manifests: &[String]) -> Result<Vec<(String, String, String)>> {
     let mut found = Vec::new();
     for manifest in manifests {
         let kind = field(manifest, "kind: ").unwrap_or_default();
-        if kind.ends_with("Binding") {
+        if kind.ends_with("RoleBinding") {
             let (_, role) = manifest.split_once("roleRef:").context("a roleRef")?;
             let role = field(role, "  name: ").context("the role's name")?;
             let (head, _) = manifest.split_once("roleRef:").context("a roleRef")?;

@@ -44,6 +44,9 @@ impl From<FromBackup> for Bootstrap {
     ),
     validation = Rule::new("!has(self.at) || !has(self.zxid)").message(
         "fromBackup can have at or zxid, not both: remove one of them"
+    ),
+    validation = Rule::new("!has(self.logVolume) || has(self.volume)").message(
+        "fromBackup.logVolume needs volume, with the dataDir of the same server: add volume, or remove logVolume"
     )
 )]
 pub struct FromBackup {
@@ -55,6 +58,10 @@ pub struct FromBackup {
     /// A volume instead of a URL, with a backup or with the data directory of a ZooKeeper server that is stopped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<BackupVolume>,
+
+    /// The `dataLogDir` of that server, if it has one. It may be on the same volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_volume: Option<BackupVolume>,
 
     /// A Secret whose keys become environment variables, as in `backup`. Its name must end in `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -77,7 +77,7 @@ pub use listeners::{Listener, ListenerServers, ListenerTls, ListenerType};
 pub use manifest::{crd, crd_yaml};
 pub use migration::{
     FromEnsemble, MIGRATE_TO_ANNOTATION, Migration, MigrationStage, MigrationState,
-    MigrationStatus, OldServer,
+    MigrationStatus, OldServer, Risk,
 };
 pub use network::NetworkAccess;
 pub use observers::{

@@ -1,5 +1,7 @@
 //! The migration of a running ensemble: where it comes from, how far it is to go, and how far it is.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -40,6 +42,31 @@ pub struct Migration {
     /// back.
     #[serde(default)]
     pub stage: MigrationStage,
+
+    /// Risks that do not block the switch. Unfenced: no admission policy keeps old servers from starting again, which can
+    /// lose writes. EphemeralStorage: the old servers have no volumes. DifferentSettings: `config` lacks settings of the
+    /// old servers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub accept_risks: Vec<Risk>,
+}
+
+/// A risk that blocks the switch until the user accepts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Risk {
+    /// No admission policy keeps old servers from starting again.
+    Unfenced,
+    /// The old servers have no volumes.
+    EphemeralStorage,
+    /// The new servers lack settings of the old ones.
+    DifferentSettings,
+}
+
+impl Risk {
+    /// The instruction for accepting it.
+    pub fn acceptance(self) -> String {
+        format!("add {self:?} to spec.migration.acceptRisks")
+    }
 }
 
 /// How far a migration is to go.
@@ -106,9 +133,12 @@ pub struct MigrationStatus {
     /// The old servers that have a pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_servers: Vec<OldServer>,
-    /// The old Services. They lead to the new servers after the switch.
+    /// The old Services. They route to the new servers after the switch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
+    /// The original selectors of the old client Services, by Service. They are restored on the way back.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub selectors: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// A server of the old ensemble.
@@ -140,6 +170,49 @@ mod tests {
         object["spec"]["bootstrap"] = bootstrap.clone();
         object["spec"]["migration"] = json!(stage.map(|stage| json!({"stage": stage})));
         serde_json::from_value(object).unwrap()
+    }
+
+    #[test]
+    fn bootstrap_can_be_removed_once_it_has_no_effect() {
+        let (backup, old) = (
+            json!({"fromBackup": from_backup()}),
+            json!({"fromEnsemble": {"statefulSet": "zk"}}),
+        );
+        let formed = |complete: bool| json!({"formation": {"voters": 1, "complete": complete}});
+        let migrated = |state: &str, services: &[&str]| {
+            let mut status = formed(state == "Finished");
+            status["migration"] =
+                json!({"state": state, "peerService": "zk", "services": services});
+            status
+        };
+        let backed_up = |healthy: &str| {
+            let mut status = formed(true);
+            status["conditions"] = json!([{
+                "type": "BackupHealthy", "status": healthy, "reason": "R", "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            }]);
+            status
+        };
+        for (bootstrap, status, is_allowed) in [
+            (&backup, json!({}), false),
+            (&backup, formed(false), false),
+            (&backup, formed(true), true),
+            (&backup, backed_up("Unknown"), false),
+            (&backup, backed_up("True"), true),
+            (&old, migrated("Switched", &[]), false),
+            (&old, migrated("Finished", &["zk"]), false),
+            (&old, migrated("Finished", &[]), true),
+        ] {
+            let mut before = with(bootstrap, None);
+            before.status = serde_json::from_value(status.clone()).unwrap();
+            let mut after = before.clone();
+            after.spec.bootstrap = None;
+            assert_eq!(
+                validate_cel_update(&after, &before).is_ok(),
+                is_allowed,
+                "{status}"
+            );
+        }
     }
 
     #[test]

@@ -72,6 +72,12 @@ use super::updates::Updates;
         json_path = ".status.conditions[?(@.type=='Ready')].reason",
         description = "Why the ensemble is ready or not"
     ),
+    printcolumn(
+        name = "Backup",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='BackupHealthy')].reason",
+        description = "The state of the backup"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Message",
@@ -132,11 +138,20 @@ use super::updates::Updates;
          and replace the content of the Secret, with both CAs in ca.crt for some time"
     ),
     validation = Rule::new(
-        "has(self.spec.bootstrap) == has(oldSelf.spec.bootstrap) && \
-         (!has(self.spec.bootstrap) || self.spec.bootstrap == oldSelf.spec.bootstrap)"
+        "!has(self.spec.bootstrap) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)"
     ).message(
         "bootstrap cannot be changed, because it says how the ensemble began; set it back to its old value, or \
          create a new ZkEnsemble with the other one"
+    ),
+    validation = Rule::new(
+        "has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(oldSelf.status) && \
+         has(oldSelf.status.formation) && oldSelf.status.formation.complete && \
+         (!has(oldSelf.status.migration) || !has(oldSelf.status.migration.services)) && \
+         (!has(oldSelf.status.conditions) || oldSelf.status.conditions.all(condition, \
+         condition.type != 'BackupHealthy' || condition.status == 'True')))"
+    ).message(
+        "bootstrap cannot be removed while it has an effect; wait until the ensemble is ready and its backup is \
+         healthy, and after a migration delete the old Services first"
     ),
     validation = Rule::new(
         "!has(self.spec.migration) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.fromEnsemble))"
@@ -182,7 +197,8 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
 
-    /// How the ensemble gets its first data. Empty by default. It has no effect where the volumes have data.
+    /// How the ensemble gets its first data. Empty by default. It has no effect where the volumes have data, and can be
+    /// removed once the ensemble is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
 

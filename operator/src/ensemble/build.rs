@@ -32,7 +32,8 @@ pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
 pub use labels::{
-    MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_selector,
+    MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_pod_labels,
+    voter_selector,
 };
 pub use servers::Servers;
 pub(super) use statefulset::{CONFIG_ANNOTATION, SERVER_CONTAINER, SETTINGS_ANNOTATION};

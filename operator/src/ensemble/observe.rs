@@ -6,6 +6,7 @@
 mod changes;
 mod containers;
 mod departures;
+mod fence;
 mod old;
 mod old_services;
 mod pods;
@@ -30,6 +31,8 @@ use serde::de::DeserializeOwned;
 
 pub use self::containers::Fault;
 pub use self::departures::Departure;
+#[cfg(test)]
+pub(super) use self::fence::REFUSAL as FENCE_REFUSAL;
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;

@@ -285,11 +285,11 @@ fn check(
         .as_ref()
         .map(Origin::read)
         .transpose()?;
-    let stage = spec.migration.clone().unwrap_or_default().stage;
+    let wanted = spec.migration.clone().unwrap_or_default();
     let record = status.and_then(|status| status.migration.as_ref());
     let migration = bootstrap.from_ensemble.as_ref();
     let migration = migration
-        .map(|from| MigrationSpec::read(from, stage, record))
+        .map(|from| MigrationSpec::read(from, wanted, record))
         .transpose()?;
     // One server restores, so that there is one history.
     let founders = if origin.is_some() { 1 } else { replicas };

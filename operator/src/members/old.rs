@@ -21,6 +21,8 @@ pub struct OldReport {
     pub mode: Option<String>,
     /// Its release; `None` while it does not serve.
     pub version: Option<String>,
+    /// The leader's answer to `conf`, which may be a refusal.
+    pub conf: Option<String>,
 }
 
 impl OldReport {
@@ -34,6 +36,7 @@ impl OldReport {
         Self {
             mode: word("Mode: "),
             version: word("Zookeeper version: "),
+            conf: None,
         }
     }
 
@@ -49,15 +52,28 @@ impl OldReport {
 }
 
 pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
+    let mut report = OldReport::parse(&command(address, b"srvr\n").await?);
+    if report.leads() {
+        match command(address, b"conf\n").await {
+            Ok(conf) => report.conf = Some(conf),
+            Err(silence) => {
+                tracing::debug!(%address, %silence, "the old leader does not answer conf")
+            }
+        }
+    }
+    Ok(report)
+}
+
+async fn command(address: SocketAddr, line: &[u8]) -> Result<String, Silence> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         // A port with and without TLS waits for five bytes before it tells them apart.
-        stream.write_all(b"srvr\n").await?;
+        stream.write_all(line).await?;
         let mut answer = Vec::new();
         match stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer).await {
             // A server that has not read the fifth byte resets the connection behind its answer.
             Err(error) if answer.is_empty() => Err(error),
-            _ => Ok(OldReport::parse(&String::from_utf8_lossy(&answer))),
+            _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
         }
     };
     let answer = timeout(STATUS_WITHIN, exchange).await;
@@ -75,12 +91,16 @@ mod tests {
         for len in [4, 5] {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
             let serve = async {
-                let (mut stream, _) = listener.accept().await.unwrap();
-                stream.read_exact(&mut vec![0; len]).await.unwrap();
-                stream.write_all(b"Mode: leader\n").await.unwrap();
+                for answer in ["Mode: leader\n", "tickTime=3000\n"] {
+                    let (mut stream, _) = listener.accept().await.unwrap();
+                    stream.read_exact(&mut vec![0; len]).await.unwrap();
+                    stream.write_all(answer.as_bytes()).await.unwrap();
+                }
             };
             let (report, ()) = tokio::join!(ask(listener.local_addr().unwrap()), serve);
-            assert!(report.unwrap().leads(), "after {len} bytes");
+            let report = report.unwrap();
+            assert!(report.leads(), "after {len} bytes");
+            assert_eq!(report.conf.as_deref(), Some("tickTime=3000\n"));
         }
     }
 

@@ -59,6 +59,8 @@ pub struct MemberReport {
     pub learners: Vec<Learner>,
     /// A recent failure of TLS or SASL with another server.
     pub peer_failure: Option<String>,
+    /// An id under which it has recently refused a second server.
+    pub duplicate_id: Option<i64>,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -79,6 +81,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             zxid_logged: page.zxid_logged,
             restored: page.restored,
             peer_failure: page.peer_failures.into_iter().flatten().next(),
+            duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
             migration: page.migration,
             config: ReportedConfig {
                 version,

@@ -66,6 +66,9 @@ pub struct StatusPage<Id = i64> {
     /// Failures of TLS or SASL with other servers in the last seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_failures: Option<Vec<String>>,
+    /// The ids under which this server has refused a second running server in the last minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duplicate_ids: Option<Vec<i64>>,
     /// Since the process began.
     pub uptime_ms: u64,
 }
@@ -150,6 +153,17 @@ pub struct MigrationPage<Id = i64> {
     pub released: Option<i64>,
     /// Why it cannot be counted on as a voter.
     pub problem: Option<String>,
+}
+
+/// The `problem` of a new server that is restarting to take or give up its vote.
+pub const RESTARTING: &str = "it is about to restart";
+
+impl<Id> MigrationPage<Id> {
+    /// Whether the server is restarting to take or give up its vote.
+    #[must_use]
+    pub fn is_restarting(&self) -> bool {
+        self.problem.as_deref() == Some(RESTARTING)
+    }
 }
 
 /// An election.

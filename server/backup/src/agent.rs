@@ -32,6 +32,17 @@ pub struct Place {
     pub host: String,
     /// The data directory.
     pub directory: String,
+    /// `quorate.ensembleId` of the server. Pods of two ensembles can have the same name and directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ensemble: Option<String>,
+}
+
+impl Place {
+    fn is_same(&self, other: &Self) -> bool {
+        let ensembles = self.ensemble.as_ref().zip(other.ensemble.as_ref());
+        (&self.host, &self.directory) == (&other.host, &other.directory)
+            && ensembles.is_none_or(|(a, b)| a == b)
+    }
 }
 
 impl std::fmt::Display for Place {
@@ -93,7 +104,7 @@ impl Claim {
     ) -> Result<Self, BackupError> {
         let found = read(store).await?;
         if let Some((word, _)) = &found
-            && word.place != place
+            && !word.place.is_same(&place)
             && !word.ended
         {
             wait_for_its_end(store, word).await?;
@@ -204,6 +215,7 @@ mod tests {
 
     fn place(host: &str) -> Place {
         Place {
+            ensemble: None,
             host: host.into(),
             directory: "/data".into(),
         }

@@ -46,6 +46,8 @@ pub struct Options {
     pub snapshot_every: Duration,
     /// For so long, each moment can be restored.
     pub keep: Duration,
+    /// The ensemble was restored from this backup, and may continue it under its own id.
+    pub after_restore: bool,
 }
 
 /// What the server says before a pass.
@@ -129,8 +131,8 @@ impl Archive {
     pub async fn pass(&mut self, pass: &Pass) -> Result<bool, BackupError> {
         self.check_ensemble(pass)?;
         let mut claimed = false;
-        if self.catalog.chains.is_empty() {
-            self.claim.renew(&self.store, Zxid::ZERO, None).await?;
+        if self.catalog.chains.is_empty() || self.succeeds(pass) {
+            self.claim.renew(&self.store, self.archived(), None).await?;
             claimed = true;
             self.begin(pass, true).await?;
         }
@@ -196,6 +198,15 @@ impl Archive {
         BackupError::OtherEnsemble { url, why }
     }
 
+    /// Whether the server may begin a new history after that of another ensemble. A restore raises the epoch, so the
+    /// ensemble that was replaced cannot take the folder back. `begin` checks that the data descends from the backup.
+    fn succeeds(&self, pass: &Pass) -> bool {
+        let is_other = |chain: &Chain| chain.ensemble_id != pass.ensemble_id;
+        self.options.after_restore
+            && self.catalog.newest().is_some_and(is_other)
+            && pass.committed.epoch() > self.archived().epoch()
+    }
+
     fn check_ensemble(&self, pass: &Pass) -> Result<(), BackupError> {
         let known = self
             .catalog
@@ -203,6 +214,7 @@ impl Archive {
             .and_then(|chain| chain.ensemble_id.as_ref());
         if let (Some(known), Some(own)) = (known, &pass.ensemble_id)
             && known != own
+            && !self.succeeds(pass)
         {
             let why = format!("it is of {known:?}, and this server belongs to {own:?}");
             return Err(self.other_ensemble(why));
@@ -263,7 +275,7 @@ impl Archive {
                 false => Ok(false),
             };
         };
-        let is_known = newest.is_some_and(|chain| chain.ensemble_id.is_some())
+        let is_known = newest.is_some_and(|chain| chain.ensemble_id == pass.ensemble_id)
             && pass.ensemble_id.is_some()
             || content.has_known
             || marks.is_empty();

@@ -557,6 +557,11 @@ pub enum PeerEvent {
         /// True if this server stays out of the ensemble until it is restarted. A server without a vote tries again.
         fenced: bool,
     },
+    /// This server has refused a learner whose id belongs to another running server.
+    DuplicateRefused {
+        /// That id.
+        sid: Sid,
+    },
     /// This server's data is from a later epoch than that of a live quorum: it was restored, or copied from another
     /// ensemble. [`PeerEvent::Outvoted`] follows.
     ForeignHistory,

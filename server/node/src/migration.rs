@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use quorate_admin::status::MigrationPage;
+use quorate_admin::status::{MigrationPage, RESTARTING};
 use serde::Deserialize;
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
@@ -95,7 +95,7 @@ pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<Migration
     let requests = &context.migration;
     let released = requests.released.load(Ordering::SeqCst);
     let restarts = requests.restarts.load(Ordering::SeqCst);
-    let restarting = restarts.then(|| "it is about to restart".to_owned());
+    let restarting = restarts.then(|| RESTARTING.to_owned());
     Some(MigrationPage {
         server_id: migration.id.0,
         votes: migration.votes || restarts,

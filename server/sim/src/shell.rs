@@ -397,6 +397,8 @@ impl Process {
             {
                 Ok(())
             }
+            // The refused server reports it too, and is judged there.
+            PeerEvent::DuplicateRefused { .. } => Ok(()),
             PeerEvent::DuplicateId { .. } if cx.server_id(sid) != sid => Ok(()),
             PeerEvent::Outvoted { .. }
             | PeerEvent::NobodyIsRight { .. }

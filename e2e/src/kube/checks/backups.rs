@@ -149,7 +149,8 @@ fn runs(bench: &Bench<'_>, pod: &str, containers: &str) -> Result<Instant> {
     })
 }
 
-/// An ensemble with a backup in this place is lost, and a new one of the same name begins with it.
+/// An ensemble with a backup in this place is lost, and a new one of the same name begins with it and
+/// continues it.
 fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
     let zke = Zke {
         name: "lost",
@@ -168,11 +169,34 @@ fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
     delete(&zke)?;
 
     let began = Instant::now();
-    begin(&zke, voters, place)?;
+    // As with GitOps: the same manifest, with one more field.
+    let mut restoring = lost.clone();
+    set(
+        &mut restoring,
+        "/spec/bootstrap",
+        json!({ "fromBackup": place }),
+    )?;
+    zke.kubectl.apply(zke.namespace, &restoring)?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
     let restored = began.elapsed();
     let after = read(&zke)?;
     tree::check_equal(&before, &after)?;
+    let is_backed_up = || {
+        wait_for("the backup column", UPLOADED_LIMIT, || {
+            let table = zke
+                .kubectl
+                .run(&["get", "zke", zke.name, "--namespace", zke.namespace]);
+            let table = table.map_err(|error| error.to_string())?;
+            table.contains("UpToDate").then_some(()).ok_or(table)
+        })
+    };
+    is_backed_up()?;
+    zke.kubectl.apply(zke.namespace, &lost)?;
+    zke.wait_ready(bench.progress, READY_LIMIT)?;
+    wait_for("a backup without bootstrap", UPLOADED_LIMIT, || {
+        plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
+    })?;
+    is_backed_up()?;
     delete(&zke)?;
     Ok(format!(
         "{} nodes on {voters} voters: uploaded within {:.1} s, ready with them after {:.0} s",

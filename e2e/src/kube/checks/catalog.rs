@@ -112,6 +112,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long api_errors::api_server_returns_errors "the API server returns errors";
     Long migration::there_and_back "migration there and back, with static members";
     Long migration::dynamic_members "migration there and back, with dynamic members";
+    Long migration::slow_old_leader "migration while the old leader's pod cannot be scheduled";
     Long migration::with_tls "migration there and back, with TLS as Stackable has it";
     Long migration::old_release "migration from an old release";
     Long migration::under_faults "migration while operators and leaders are killed";

@@ -2,6 +2,7 @@
 //! Service.
 
 mod kills;
+mod slow_pod;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -11,18 +12,19 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::backups::with_name;
 use super::plugin::{plugin, refused};
 use super::refusals::set;
 use super::{Bench, CLIENT_PORT, READY_LIMIT};
 use crate::kube::authority::Authority;
+use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::lock::Lock;
 use crate::kube::locks::Locks;
+use crate::kube::old_ensemble::owner::Owner;
 use crate::kube::old_ensemble::{OldEnsemble, Origin, SERVERS, stackable};
 use crate::kube::zke::Zke;
-use crate::kube::{connect, install};
 use crate::peers::{Client, apache, tree, wait_for};
+use crate::progress::Look;
 
 const SESSION: Duration = Duration::from_secs(10);
 
@@ -37,6 +39,7 @@ const FAULTS_MIN: usize = 10;
 enum Course {
     ThereAndBack,
     WithFaults,
+    SlowPod,
 }
 
 pub(super) fn there_and_back(bench: &Bench<'_>) -> Result<String> {
@@ -55,6 +58,11 @@ pub(super) fn dynamic_members(bench: &Bench<'_>) -> Result<String> {
         Origin::Pravega,
         Course::ThereAndBack,
     )
+}
+
+/// The old leader's pod is unschedulable for a while, in the middle of the switch.
+pub(super) fn slow_old_leader(bench: &Bench<'_>) -> Result<String> {
+    run(bench, &apache::jars()?, Origin::Pravega, Course::SlowPod)
 }
 
 pub(super) fn with_tls(bench: &Bench<'_>) -> Result<String> {
@@ -98,7 +106,6 @@ fn run(
         name: "orders",
     };
     let bench = &Bench { zke, ..*bench };
-    install::migration_policy(kubectl)?;
     let authority = OldEnsemble { jars, origin }.create(kubectl, namespace, image)?;
     let work = || migrate(bench, origin, authority.as_ref(), course);
     let outcome = match origin {
@@ -131,6 +138,11 @@ fn migrate(
             .map_err(|error| error.to_string())
     })?;
     bench.progress.say("the old servers serve");
+    if course == Course::SlowPod {
+        follow(bench, origin, authority)?;
+        return slow_pod::switch(bench, origin);
+    }
+    let owner = Owner::of(kubectl, namespace, origin)?;
     let service = connect::service(kubectl, namespace, origin.service(), origin.client_port())?;
     let lock = Lock::start(service)?;
     let ca_file = NamedTempFile::new()?;
@@ -139,10 +151,12 @@ fn migrate(
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
     let moved = follow(bench, origin, authority).and_then(|()| match course {
-        Course::WithFaults => kills::during(bench, || switch(bench, origin)),
-        Course::ThereAndBack => switch(bench, origin).map(|()| Vec::new()),
+        Course::WithFaults => kills::during(bench, || switch(bench, origin, &owner)),
+        Course::ThereAndBack | Course::SlowPod => {
+            switch(bench, origin, &owner).map(|()| Vec::new())
+        }
     });
-    let ended = moved.and_then(|kills| finish(bench, origin, &load).map(|()| kills));
+    let ended = moved.and_then(|kills| finish(bench, origin, &owner, &load).map(|()| kills));
     let pauses = load.pauses_since(began);
     let written = load.finish()?;
     let kills = ended?;
@@ -206,18 +220,20 @@ fn follow(bench: &Bench<'_>, origin: Origin, authority: Option<&Authority>) -> R
         Ok(found.pointer("/metadata/generation").cloned())
     };
     let before = old()?;
-    let mut manifest = with_name(&bench.zke, 3)?;
-    set(
-        &mut manifest,
-        "/spec/bootstrap",
-        json!({"fromEnsemble": {"statefulSet": origin.set(), "clientPort": origin.client_port()}}),
-    )?;
-    // All clients come from one address.
-    set(
-        &mut manifest,
-        "/spec/config",
-        json!({"maxClientCnxns": "0"}),
-    )?;
+    let plan = plugin(bench, &["migrate", "plan", origin.set(), "--name", name])?;
+    let mut manifests: Vec<Value> = serde_saphyr::from_multiple(&plan)?;
+    let manifest = manifests.remove(0);
+    ensure!(
+        plan.contains("8388608"),
+        "jute.maxbuffer is not carried over: {plan}"
+    );
+    ensure!(
+        manifests.len() == usize::from(origin == Origin::Bitnami),
+        "{plan}"
+    );
+    for policy in &manifests {
+        kubectl.apply(namespace, policy)?;
+    }
     match authority {
         Some(authority) => follow_with_tls(bench, origin, authority, manifest)?,
         None => drop(kubectl.apply(namespace, &manifest)?),
@@ -260,7 +276,13 @@ fn follow_with_tls(
     let tls =
         json!({"client": {"mode": "Allow"}, "peer": {"mode": "Require"}, "secretName": SECRET});
     set(&mut manifest, "/spec/tls", tls)?;
+    // The script of these pods has its settings in a form that the plan cannot read.
     set(&mut manifest, "/spec/config/tickTime", json!("3000"))?;
+    set(
+        &mut manifest,
+        "/spec/bootstrap/fromEnsemble/clientPort",
+        json!(origin.client_port()),
+    )?;
     kubectl.apply(namespace, &manifest)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     refused(
@@ -289,7 +311,7 @@ fn follow_with_tls(
 }
 
 /// There, back, and there again.
-fn switch(bench: &Bench<'_>, origin: Origin) -> Result<()> {
+fn switch(bench: &Bench<'_>, origin: Origin, owner: &Owner<'_>) -> Result<()> {
     let go = |options: &[&str]| {
         let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
         let said = plugin(bench, &[&words[..], options].concat())?;
@@ -299,6 +321,22 @@ fn switch(bench: &Bench<'_>, origin: Origin) -> Result<()> {
     go(&[])?;
     ensure!(old_servers(bench, origin).is_err(), "the old servers run");
     old_pods_are_refused(bench, origin)?;
+    let deletion = [
+        "delete",
+        "zke",
+        bench.zke.name,
+        "--dry-run=server",
+        "--namespace",
+        bench.zke.namespace,
+    ];
+    let deletion = bench
+        .zke
+        .kubectl
+        .run(&deletion)
+        .unwrap_or_else(|error| format!("{error:#}"));
+    ensure!(deletion.contains("no server would be left"), "{deletion}");
+    owner.reverts()?;
+    stays_stopped(bench, origin)?;
     kubernetes_keeps_the_endpoints(bench, origin, "orders-voter-")?;
     go(&["--back"])?;
     kubernetes_keeps_the_endpoints(bench, origin, origin.set())?;
@@ -351,7 +389,8 @@ fn old_pods_are_refused(bench: &Bench<'_>, origin: Origin) -> Result<()> {
             "spec": {"containers": [{"name": "zookeeper", "image": old.pointer("/spec/template/spec/containers/0/image")}]},
         }))
     };
-    for ordinal in 0..SERVERS {
+    // Further pods could form a quorum of their own.
+    for ordinal in 0..=SERVERS {
         let answer = create(format!("{}-{ordinal}", origin.set()))
             .unwrap_or_else(|error| format!("{error:#}"));
         ensure!(
@@ -362,14 +401,41 @@ fn old_pods_are_refused(bench: &Bench<'_>, origin: Origin) -> Result<()> {
     create("other-0".to_owned()).map(drop)
 }
 
-/// Ends the migration and deletes the old StatefulSet. Its Service goes on.
-fn finish(bench: &Bench<'_>, origin: Origin, load: &Load) -> Result<()> {
+/// Waits until the operator has scaled the old StatefulSet down again, and checks that no old pod exists meanwhile.
+fn stays_stopped(bench: &Bench<'_>, origin: Origin) -> Result<()> {
+    let Zke {
+        kubectl, namespace, ..
+    } = bench.zke;
+    bench
+        .progress
+        .wait("the old StatefulSet to be scaled down", READY_LIMIT, || {
+            let set = kubectl.get(namespace, &["statefulset", origin.set()])?;
+            let selector = format!("--selector=app={}", origin.set());
+            let pods = kubectl.run(&[
+                "get",
+                "pods",
+                &selector,
+                "--output=name",
+                "--namespace",
+                namespace,
+            ])?;
+            ensure!(pods.trim().is_empty(), "old pods were created: {pods}");
+            Ok(match set.pointer("/spec/replicas") == Some(&json!(0)) {
+                true => Look::Done(()),
+                false => Look::Waiting("it has replicas".to_owned()),
+            })
+        })
+}
+
+/// Ends the migration. The owner recreates the old StatefulSet, and is then retired by the printed commands. The old
+/// Service goes on.
+fn finish(bench: &Bench<'_>, origin: Origin, owner: &Owner<'_>, load: &Load) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
         name,
     } = bench.zke;
-    plugin(
+    let printed = plugin(
         bench,
         &["migrate", name, "--finish", "--yes", "--timeout-s", "180"],
     )?;
@@ -381,6 +447,25 @@ fn finish(bench: &Bench<'_>, origin: Origin, load: &Load) -> Result<()> {
         "--namespace",
         namespace,
     ])?;
+    owner.recreates()?;
+    stays_stopped(bench, origin)?;
+    for command in printed
+        .lines()
+        .filter_map(|line| line.strip_prefix("kubectl "))
+    {
+        kubectl.run(&command.split_whitespace().collect::<Vec<_>>())?;
+    }
+    let left = kubectl.run(&[
+        "get",
+        "statefulsets,pvc",
+        "--output=name",
+        "--namespace",
+        namespace,
+    ])?;
+    ensure!(
+        !left.contains(origin.set()),
+        "{left} are left after\n{printed}"
+    );
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let object = bench.zke.get()?;
     let members = object

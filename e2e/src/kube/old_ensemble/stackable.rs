@@ -26,7 +26,7 @@ const MOUNTED: &str = "listener.stackable.tech/mnt.0123456789abcdef";
 const LABEL_POLL: Duration = Duration::from_secs(1);
 
 /// Lines of `zoo.cfg`.
-pub(super) const SETTINGS: [&str; 16] = [
+pub(super) const SETTINGS: [&str; 17] = [
     "tickTime=3000",
     "initLimit=5",
     "syncLimit=2",
@@ -41,6 +41,7 @@ pub(super) const SETTINGS: [&str; 16] = [
     "sslQuorum=true",
     "ssl.quorum.clientAuth=need",
     "ssl.quorum.hostnameVerification=true",
+    "ssl.quorum.clientHostnameVerification=false",
     "ssl.quorum.keyStore.location=/data/pod.pem",
     "ssl.quorum.trustStore.location=/tls/ca.pem",
 ];

@@ -87,11 +87,7 @@ fn how_an_ensemble_began_cannot_be_changed() {
     if let Some(bootstrap) = &mut changed.spec.bootstrap {
         bootstrap.from_backup.as_mut().unwrap().zxid = Some("0x1".to_owned());
     }
-    for (new, old) in [
-        (&changed, &begun),
-        (&ensemble(3), &begun),
-        (&begun, &ensemble(3)),
-    ] {
+    for (new, old) in [(&changed, &begun), (&begun, &ensemble(3))] {
         let text = validate_cel_update(new, old).unwrap_err().to_string();
         assert!(text.contains("bootstrap cannot be changed"), "{text}");
     }

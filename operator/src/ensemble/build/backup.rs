@@ -27,6 +27,9 @@ const PORT_NAME: &str = "backup";
 /// Name of the volume with backups, and where it is mounted.
 const STORE_VOLUME: (&str, &str) = ("quorate-backups", "/backups");
 
+/// Name of the volume with the transaction log of a server that is restored, and where it is mounted.
+const LOG_VOLUME: (&str, &str) = ("quorate-old-log", "/old-log");
+
 /// Name of the volume with the key, and where it is mounted.
 const KEY_VOLUME: (&str, &str) = ("quorate-backup-key", "/backup-key");
 
@@ -58,26 +61,47 @@ pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts
             beside: vec![agent(ensemble, backup)],
             ..parts_of(&backup.store, false)
         },
-        (Servers::Voters, _, Some(origin)) => Parts {
-            before: vec![restorer(ensemble, origin)],
-            ..parts_of(&origin.store, true)
-        },
+        (Servers::Voters, _, Some(origin)) => {
+            let mut parts = parts_of(&origin.store, true);
+            let mut restorer = restorer(ensemble, origin);
+            if let Some(Place::Volume { claim, path }) = &origin.log {
+                // A pod cannot list one claim twice.
+                let is_shared = matches!(&origin.store.place, Place::Volume { claim: data, .. } if data == claim);
+                let (name, root) = if is_shared { STORE_VOLUME } else { LOG_VOLUME };
+                if !is_shared {
+                    parts.volumes.push(claimed(name, claim, true));
+                    restorer.volume_mounts.get_or_insert_default().push(mount(
+                        name,
+                        root,
+                        Some(true),
+                    ));
+                }
+                let words = ["--data-log-dir".to_owned(), format!("{root}/{path}")];
+                restorer.args.get_or_insert_default().extend(words);
+            }
+            parts.before.push(restorer);
+            parts
+        }
         _ => Parts::default(),
+    }
+}
+
+fn claimed(name: &str, claim: &str, read_only: bool) -> Volume {
+    Volume {
+        name: name.to_owned(),
+        persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
+            claim_name: claim.to_owned(),
+            // The kubelet leaves the owners of files on such a volume as they are.
+            read_only: read_only.then_some(true),
+        }),
+        ..Volume::default()
     }
 }
 
 fn parts_of(store: &Store, read_only: bool) -> Parts {
     let claimed = match &store.place {
         Place::Url(_) => None,
-        Place::Volume { claim, .. } => Some(Volume {
-            name: STORE_VOLUME.0.to_owned(),
-            persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
-                claim_name: claim.clone(),
-                // The kubelet leaves the owners of files on such a volume as they are.
-                read_only: read_only.then_some(true),
-            }),
-            ..Volume::default()
-        }),
+        Place::Volume { claim, .. } => Some(claimed(STORE_VOLUME.0, claim, read_only)),
     };
     let key = store.key.as_ref().map(|secret| Volume {
         name: KEY_VOLUME.0.to_owned(),
@@ -113,7 +137,7 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
         Place::Url(url) => url.clone(),
         Place::Volume { path, .. } => format!("file://{}", directory(path)),
     };
-    let words = [
+    let mut words = vec![
         "backup",
         "run",
         &place,
@@ -128,6 +152,8 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
         "--listen",
         &listen,
     ];
+    let restored_from = ensemble.origin.as_ref().map(|origin| &origin.store.place);
+    words.extend((restored_from == Some(&backup.store.place)).then_some("--after-restore"));
     Container {
         name: BACKUP_CONTAINER.to_owned(),
         ports: Some(vec![ContainerPort {

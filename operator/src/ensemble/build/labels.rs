@@ -65,6 +65,11 @@ pub(super) fn pod(
     labels
 }
 
+/// All labels of a voter's pod.
+pub fn voter_pod_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
+    with(&ensemble.template.labels, pod(ensemble, Role::Voter, None))
+}
+
 /// Labels of a person, and ours, which count where both have one.
 pub(super) fn with(
     additions: &BTreeMap<String, String>,

@@ -44,7 +44,11 @@ pub(in crate::ensemble) fn endpoint_slices(
             .voters
             .iter()
             .filter(|(id, _)| is_needed && has_moved(id));
-        let endpoints = servers.filter_map(|(id, pod)| endpoint(service, spec.pod_of(*id), pod));
+        // A server is unready without a leader, and old servers need its old name to elect one.
+        let names_voters = service.name == record.peer_service && !ensemble.formation.complete;
+        let is_always_ready = service.publishes_unready || names_voters;
+        let endpoints = servers
+            .filter_map(|(id, pod)| endpoint(service, spec.pod_of(*id), pod, is_always_ready));
         let endpoints: Vec<Endpoint> = endpoints.collect();
         if endpoints.is_empty() && !service.has_slice {
             return None;
@@ -63,13 +67,18 @@ pub(in crate::ensemble) fn endpoint_slices(
     observed.old.services.iter().filter_map(slice).collect()
 }
 
-fn endpoint(service: &OldService, host_name: String, pod: &ServerPod) -> Option<Endpoint> {
+fn endpoint(
+    service: &OldService,
+    host_name: String,
+    pod: &ServerPod,
+    is_always_ready: bool,
+) -> Option<Endpoint> {
     let fits = |ip: &IpAddr| ip.is_ipv6() == service.is_ipv6;
     let is_ready = pod.ready_since.is_some() && !pod.terminating;
     Some(Endpoint {
         addresses: vec![pod.ip.filter(fits)?.to_string()],
         conditions: Some(EndpointConditions {
-            ready: Some(is_ready || service.publishes_unready),
+            ready: Some(is_ready || is_always_ready),
             ..EndpointConditions::default()
         }),
         hostname: Some(host_name),

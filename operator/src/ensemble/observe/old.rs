@@ -5,13 +5,17 @@ use std::net::SocketAddr;
 
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION};
+use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION, Risk};
+use quorate_preflight::{Blocker, Installation, Target, config_map_names};
 
+use super::fence;
+use crate::ensemble::build::voter_pod_labels;
 use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::observe::old_services::{OldService, old_services, with_labels_of};
 use crate::ensemble::observe::pods::read_pod;
@@ -28,6 +32,10 @@ pub struct OldEnsemble {
     pub pods: BTreeMap<u8, OldPod>,
     /// The Services that lead, or led, to its pods.
     pub services: Vec<OldService>,
+    /// The results of its inspection, until the first vote moves.
+    pub findings: Vec<Blocker>,
+    /// Why its pods are not known to be refused once their votes have moved; `None` if they are, or the risk is accepted.
+    pub fence_gap: Option<String>,
 }
 
 /// The StatefulSet of the old ensemble.
@@ -80,10 +88,21 @@ pub(super) async fn observe<M: Members>(
         Ok(Some(((id, old_pod(members, &pod, spec).await), pod)))
     };
     let pods = try_join_all(ensemble.founders().voters.into_iter().map(look)).await?;
-    let (pods, objects): (_, Vec<Pod>) = pods.into_iter().flatten().unzip();
+    let (pods, objects): (BTreeMap<u8, OldPod>, Vec<Pod>) = pods.into_iter().flatten().unzip();
     let found = set.as_ref().map(|set| old_set(set, ensemble));
+    let is_migrating = ensemble.migrating().is_some();
     let may_serve =
-        found.as_ref().is_some_and(|set| set.is_given) || ensemble.migrating().is_some();
+        found.as_ref().is_some_and(|set| set.is_given) || is_migrating || !spec.moved().is_empty();
+    let findings = match &set {
+        Some(set) if is_migrating && spec.moved().is_empty() => {
+            inspect(client, ensemble, set, &pods).await?
+        }
+        Some(_) | None => Vec::new(),
+    };
+    let fence_gap = match is_migrating && !spec.accepted.contains(&Risk::Unfenced) {
+        true => fence::gap(client, ensemble, spec).await?,
+        false => None,
+    };
     let template = set.as_ref().filter(|_| may_serve);
     let template = template.and_then(|set| Some(&set.spec.as_ref()?.template));
     let template = template.map(|template| with_labels_of(template, &objects));
@@ -91,7 +110,38 @@ pub(super) async fn observe<M: Members>(
         set: found,
         pods,
         services: old_services(ensemble, spec, template.as_ref(), &services, slices),
+        findings,
+        fence_gap,
     })
+}
+
+/// Runs the checks of `kubectl quorate migrate plan` against the ensemble's spec.
+async fn inspect(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+    set: &StatefulSet,
+    pods: &BTreeMap<u8, OldPod>,
+) -> Result<Vec<Blocker>, ReconcileError> {
+    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let names = config_map_names(set);
+    let maps = try_join_all(names.iter().map(|name| maps.get_opt(name))).await;
+    let maps = maps.called("get a ConfigMap of the old servers")?;
+    let policies: Api<NetworkPolicy> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let policies = policies.list(&ListParams::default()).await;
+    let installation = Installation {
+        set: set.clone(),
+        config_maps: maps.into_iter().flatten().collect(),
+        policies: policies
+            .called("list the NetworkPolicies of the namespace")?
+            .items,
+        conf: pods
+            .values()
+            .find_map(|pod| pod.report.as_ref()?.conf.clone()),
+    };
+    Ok(installation.blockers(Target {
+        labels: &voter_pod_labels(ensemble),
+        config: &ensemble.config,
+    }))
 }
 
 async fn old_pod<M: Members>(members: &M, pod: &Pod, spec: &MigrationSpec) -> OldPod {
@@ -137,6 +187,13 @@ impl OldEnsemble {
         let recorded = spec.record.as_ref().map(|record| &record.peer_service);
         let name = recorded.or(self.set.as_ref().map(|set| &set.service));
         name.map(String::as_str).filter(|name| !name.is_empty())
+    }
+
+    /// The original selectors of the client Services, for the status.
+    pub fn selectors(&self) -> BTreeMap<String, BTreeMap<String, String>> {
+        let original =
+            |s: &OldService| Some((s.name.clone(), s.selector.as_ref()?.original().clone()));
+        self.services.iter().filter_map(original).collect()
     }
 
     /// Why the new servers cannot find the old ones.

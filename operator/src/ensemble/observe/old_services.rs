@@ -55,17 +55,31 @@ pub struct Selector {
 }
 
 impl Selector {
-    fn of(ensemble: &ValidatedEnsemble, service: &Service) -> Self {
+    fn of(ensemble: &ValidatedEnsemble, spec: &MigrationSpec, service: &Service) -> Self {
         let annotations = service.annotations();
         let is_ours = annotations.get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name);
         let old = annotations.get(OLD_SELECTOR_ANNOTATION).filter(|_| is_ours);
         let current = service.spec.as_ref().and_then(|s| s.selector.clone());
+        let current = current.unwrap_or_default();
+        // The owner of the Service may have erased the annotation and left the selector.
+        let recorded = spec
+            .record
+            .as_ref()
+            .filter(|_| selects_new_pods(&current, ensemble));
+        let recorded = recorded.and_then(|record| record.selectors.get(&service.name_any()));
         Self {
             resource_version: service.resource_version(),
-            current: current.unwrap_or_default(),
             // Without a selector to go back to, the Service is left as it is.
-            old: old.and_then(|text| serde_json::from_str(text).ok()),
+            old: old
+                .and_then(|text| serde_json::from_str(text).ok())
+                .or(recorded.cloned()),
+            current,
         }
+    }
+
+    /// The selector for the way back.
+    pub fn original(&self) -> &Labels {
+        self.old.as_ref().unwrap_or(&self.current)
     }
 
     fn was_changed(&self) -> bool {
@@ -76,6 +90,13 @@ impl Selector {
     pub fn was_reverted(&self, ensemble: &ValidatedEnsemble) -> bool {
         self.was_changed() && self.current != voter_labels(ensemble)
     }
+}
+
+fn selects_new_pods(selector: &Labels, ensemble: &ValidatedEnsemble) -> bool {
+    let labels = voter_labels(ensemble);
+    labels
+        .iter()
+        .all(|(key, value)| selector.get(key) == Some(value))
 }
 
 /// The template with the labels that its pods got later. Stackable's Service for clients selects by such a label.
@@ -112,7 +133,7 @@ fn old_service(
     let (name, of_service) = (service.name_any(), service.spec.as_ref()?);
     let wanted = ensemble.slice_name(&name);
     let slice = slices.iter().find(|slice| slice.name_any() == wanted);
-    let selector = Selector::of(ensemble, service);
+    let selector = Selector::of(ensemble, spec, service);
     let all_ports = || of_service.ports.iter().flatten();
     let selected = all_ports().filter_map(|port| selected_port(ensemble, port));
     let selected: Vec<EndpointPort> = selected.collect();

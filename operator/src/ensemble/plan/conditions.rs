@@ -51,6 +51,23 @@ pub(super) fn at_rest(conditions: &[Condition]) -> bool {
     })
 }
 
+/// `Degraded`, if a leader has refused a second server with a member's id.
+pub(super) fn duplicate_id(observed: &Observed) -> Option<Condition> {
+    let mut servers = observed.servers();
+    let (pod, id) = servers
+        .find_map(|(_, server)| Some((&server.pod, server.report.as_ref()?.duplicate_id?)))?;
+    let message = format!(
+        "{pod} has refused a second running server with the id {id}; stop it. It may be a server from before a migration, \
+         a clone, or a force-deleted pod on a node that still runs"
+    );
+    Some(Condition::new(
+        condition_type::DEGRADED,
+        True,
+        "DuplicateServerId",
+        message,
+    ))
+}
+
 impl Facts<'_> {
     /// Returns one condition for each condition.
     pub(super) fn conditions(&self, step: Option<&Step>) -> Vec<Condition> {
@@ -255,6 +272,9 @@ impl Facts<'_> {
         if quorum.reason == DATA_LOST {
             return condition(True, DATA_LOST, quorum.message.clone());
         }
+        if let Some(duplicate) = duplicate_id(self.observed) {
+            return duplicate;
+        }
         if self.observed.voters.values().any(|voter| voter.crashing) {
             return condition(True, "VoterCrashing", self.missing_text());
         }
@@ -279,7 +299,7 @@ impl Facts<'_> {
         if grown && quorum.status == Unknown {
             return condition(True, quorum.reason, quorum.message.clone());
         }
-        if grown && quorum.status == False {
+        if (grown || self.ensemble.formation.complete) && quorum.status == False {
             return condition(True, "QuorumLost", quorum.message.clone());
         }
         let late = |server: &ServerPod| {

@@ -88,28 +88,41 @@ pub(super) fn plan(
     }
 }
 
-/// Afterwards: old servers that start again would elect a leader among themselves, with outdated data.
-pub(super) fn keep_stopped(ensemble: &ValidatedEnsemble, observed: &Observed, plan: Plan) -> Plan {
+/// After the finish, old servers that start again would elect a leader among themselves, with outdated data. This stops
+/// and reports them, also if their owner has recreated the StatefulSet without our annotation.
+pub(super) fn keep_stopped(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    mut plan: Plan,
+) -> Plan {
     let Some(spec) = &ensemble.migration else {
         return plan;
     };
+    let is_given = observed.old.set.as_ref().is_some_and(|set| set.is_given);
+    // The admission policy refuses the old pods of these ids. An ensemble that was created again has no record.
+    let moved = match spec.moved() {
+        [] if is_given => ensemble.founders().voters.into_iter().collect(),
+        moved => moved.to_vec(),
+    };
+    if conditions::report_old_servers(spec, observed, &mut plan.conditions) {
+        plan.look_again = plan.look_again.min(REQUEUE_PROGRESSING);
+    }
     let set = observed.old.set.as_ref();
-    let set = set.filter(|set| set.is_given && !set.ids.is_empty() && !ensemble.suspend);
+    let set = set.filter(|set| !moved.is_empty() && !set.ids.is_empty() && !ensemble.suspend);
     let stop = set.map(|set| Step::ScaleOldSet {
         name: spec.set.clone(),
         version: set.version.clone(),
         ids: BTreeSet::new(),
     });
     let services = observed.old.services.iter();
-    // The admission policy of the chart refuses the old pods of these ids.
-    let moved = spec.record.as_ref().map(|record| record.moved.clone());
     Plan {
         step: stop.or(plan.step),
         migration: Some(MigrationStatus {
             state: MigrationState::Finished,
-            moved: moved.unwrap_or_default(),
+            moved,
             peer_service: observed.old.peer_service(spec).unwrap_or("").to_owned(),
             services: services.map(|service| service.name.clone()).collect(),
+            selectors: observed.old.selectors(),
             ..MigrationStatus::default()
         }),
         ..plan
@@ -182,7 +195,7 @@ fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
     if voters.old_runs(id) {
         return Err(format!("waiting for {} to stop", voters.spec.pod_of(id)));
     }
-    match voters.trouble_of_new(id) {
+    match voters.trouble_of_new(id).or_else(|| voters.unfenced()) {
         Some(trouble) => Err(trouble),
         None => voters.ask(id, VoteAction::Vote),
     }

@@ -43,7 +43,11 @@ fn what_takes_too_long_is_called_a_fault() {
     begins_after(START_GRACE_S, |seconds| {
         let mut election = rest().leaderless();
         election.voter_set.as_mut().unwrap().created = Some(seconds_ago(seconds));
-        reason(&election, DEGRADED) == "QuorumLost"
+        assert_eq!(reason(&election, DEGRADED), "QuorumLost");
+        // Only the first election has a grace period.
+        let mut young = valid(3);
+        young.formation.complete = false;
+        condition(&plan(&young, &election, now()), DEGRADED).reason == "QuorumLost"
     });
     begins_after(10, |seconds| {
         let mut placeless = rest().starting(3, seconds);

@@ -338,6 +338,7 @@ impl Cluster {
         self.pods.values().any(runs).then(|| MemberReport {
             server_id: id,
             peer_failure: None,
+            duplicate_id: None,
             instance_id: String::new(),
             role: if lead.is_some() {
                 ReportedRole::Observer

@@ -27,6 +27,8 @@ pub(super) struct Laws {
     pub(super) keeps_pods_away: bool,
     /// Whether that controller is in its backoff after failures: it creates no pods until a StatefulSet is patched.
     pub(super) backs_off: bool,
+    /// Whether the chart's admission policy for migrations is missing.
+    pub(super) lacks_fence: bool,
     /// Pods that were tried by a dry run.
     pub(super) tried: Vec<Value>,
 }
@@ -76,6 +78,15 @@ impl Laws {
         }
         if target.verb == "create" && target.resource == "pods" {
             assert!(query.contains("dryRun=All"), "a pod is made: {query}");
+            let name = body["metadata"]["name"].as_str().unwrap_or_default();
+            if name.starts_with(super::old::OLD) && !self.lacks_fence {
+                return Some(Err(refusal(
+                    403,
+                    "Forbidden",
+                    crate::ensemble::observe::FENCE_REFUSAL,
+                    &[],
+                )));
+            }
             self.tried.push(body.clone());
             return Some(Ok(body.clone()));
         }

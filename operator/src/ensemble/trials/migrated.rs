@@ -154,3 +154,35 @@ async fn a_refused_selector_is_reported_and_a_slice_leads_to_the_new_servers() {
     let conditions = status["conditions"].to_string();
     assert!(conditions.contains("selectors are frozen"), "{status:#}");
 }
+
+#[tokio::test]
+async fn the_way_back_needs_no_annotation_on_the_service() {
+    let world = world();
+    run_to(&world, "Follow").await;
+    run_to(&world, "Switch").await;
+    let erase = |service: &mut Value| service["metadata"]["annotations"] = json!({});
+    world.cluster().store.change("services", CLIENTS, erase);
+    run_to(&world, "Switch").await;
+    run_to(&world, "Follow").await;
+    assert_eq!(client_selector(&world), json!({"app": OLD}));
+}
+
+#[tokio::test]
+async fn without_the_fence_no_old_server_stops_until_the_risk_is_accepted() {
+    let world = world();
+    world.cluster().laws.lacks_fence = true;
+    run_to(&world, "Follow").await;
+    run_to(&world, "Switch").await;
+    let old_servers = || world.cluster().migration.as_ref().unwrap().old.len();
+    assert_eq!(old_servers(), 3);
+    let conditions = world.cluster().ensemble()["status"]["conditions"].to_string();
+    assert!(
+        conditions.contains("MigrationBlocked") && conditions.contains("migrationPolicy.enabled"),
+        "{conditions}"
+    );
+    let accept =
+        |object: &mut Value| object["spec"]["migration"]["acceptRisks"] = json!(["Unfenced"]);
+    world.cluster().store.change("zkensembles", NAME, accept);
+    live(&world, "operator", &Failpoints::new(Vec::new()), RECONCILES).await;
+    assert_eq!(old_servers(), 0);
+}

@@ -89,7 +89,8 @@ impl Migration {
     pub(super) fn old_report(id: u8) -> OldReport {
         OldReport {
             mode: Some(if id == 1 { "leader" } else { "follower" }.to_owned()),
-            version: Some("3.9.5".to_owned()),
+            version: Some("3.9.7".to_owned()),
+            conf: None,
         }
     }
 

@@ -61,6 +61,8 @@ pub struct Origin {
     pub store: Store,
     /// Up to where it is restored; `None` for all of it.
     pub until: Option<Until>,
+    /// The `dataLogDir` of the server whose `dataDir` is restored.
+    pub log: Option<Place>,
 }
 
 /// A point in the history of an ensemble.
@@ -129,6 +131,11 @@ impl Origin {
                 key: consenting(&spec.encryption_key_secret_name)?,
             },
             until,
+            log: spec
+                .log_volume
+                .is_some()
+                .then(|| place(&None, &spec.log_volume))
+                .transpose()?,
         })
     }
 }

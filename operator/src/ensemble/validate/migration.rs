@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crd::{FromEnsemble, MigrationStage, MigrationStatus};
+use quorate_crd::{FromEnsemble, Migration, MigrationStage, MigrationStatus, Risk};
 
 use super::{InvalidSpec, ValidatedEnsemble, is_dns_label};
 use crate::ensemble::membership::Membership;
@@ -22,6 +22,8 @@ pub struct MigrationSpec {
     pub client_port: u16,
     /// How far it is to go.
     pub stage: MigrationStage,
+    /// The risks that do not block the switch.
+    pub accepted: Vec<Risk>,
     /// How far it was in the last look.
     pub record: Option<MigrationStatus>,
 }
@@ -29,7 +31,7 @@ pub struct MigrationSpec {
 impl MigrationSpec {
     pub(super) fn read(
         from: &FromEnsemble,
-        stage: MigrationStage,
+        wanted: Migration,
         record: Option<&MigrationStatus>,
     ) -> Result<Self, InvalidSpec> {
         if !is_dns_label(&from.stateful_set, SET_NAME_LEN_MAX) {
@@ -44,9 +46,15 @@ impl MigrationSpec {
         Ok(Self {
             set: from.stateful_set.clone(),
             client_port: client_port.map_err(|_| InvalidSpec::FromEnsemble("clientPort"))?,
-            stage,
+            stage: wanted.stage,
+            accepted: wanted.accept_risks,
             record: record.cloned(),
         })
+    }
+
+    /// The ids whose votes have moved, according to the status.
+    pub fn moved(&self) -> &[u8] {
+        self.record.as_ref().map_or(&[], |record| &record.moved)
     }
 
     /// Whether the old client port also accepts TLS.

@@ -120,11 +120,20 @@ impl Fake {
 
     /// An agent beside it.
     pub(super) async fn agent(&self, store: &Store) -> Result<Archive, BackupError> {
+        self.agent_with(store, false).await
+    }
+
+    pub(super) async fn agent_with(
+        &self,
+        store: &Store,
+        after_restore: bool,
+    ) -> Result<Archive, BackupError> {
         let server = Server {
             data_dir: self.path(),
             log_dir: self.path(),
             place: Place {
                 host: "a".into(),
+                ensemble: None,
                 directory: self.path().display().to_string(),
             },
             process: format!("{:?}", std::time::Instant::now()),
@@ -133,6 +142,7 @@ impl Fake {
             log_every: Duration::from_secs(30),
             snapshot_every: Duration::ZERO,
             keep: Duration::from_secs(14 * 86_400),
+            after_restore,
         };
         Archive::open(store.clone(), None, server, options).await
     }

@@ -175,3 +175,36 @@ async fn an_ensemble_that_nobody_writes_to_stays_up_to_date() {
     let found = Catalog::read(&store).await.unwrap();
     assert_eq!(found.complete_until, Some(pass.asked_at));
 }
+
+#[tokio::test]
+async fn only_an_ensemble_that_was_restored_from_a_backup_continues_it() {
+    let store = in_memory();
+    let pass = |server: &Fake, id: &str| crate::Pass {
+        ensemble_id: Some(id.to_owned()),
+        ..until(server.last())
+    };
+    let mut first = Fake::new(0);
+    first.write(1, 1..=9);
+    let mut agent = first.agent(&store).await.unwrap();
+    agent.pass(&pass(&first, "first")).await.unwrap();
+    agent.close().await.unwrap();
+    // Servers with the same start time have the same nodes.
+    for (began, after_restore, continues) in [(0, false, false), (77, true, false), (0, true, true)]
+    {
+        let mut second = Fake::new(began);
+        second.write(1, 1..=5);
+        second.write(9, 1..=3);
+        second.snapshot();
+        let mut agent = second.agent_with(&store, after_restore).await.unwrap();
+        let outcome = agent.pass(&pass(&second, "second")).await;
+        assert_eq!(outcome.is_ok(), continues, "{outcome:?}");
+        assert_eq!(agent.archived(), if continues { z(9, 3) } else { z(1, 9) });
+        agent.close().await.unwrap();
+    }
+    let mut agent = first.agent_with(&store, true).await.unwrap();
+    let refused = agent.pass(&pass(&first, "first")).await.unwrap_err();
+    assert!(
+        refused.to_string().contains("another ensemble"),
+        "{refused}"
+    );
+}

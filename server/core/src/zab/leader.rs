@@ -305,7 +305,8 @@ impl Leading {
             (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info))
                 if self.is_from_later_epoch(&info, local) =>
             {
-                check_info(&info, local).and_then(|()| self.reject_foreign(id, local, now, out))
+                check_info(&info, local, out)
+                    .and_then(|()| self.reject_foreign(id, local, now, out))
             }
             (LinkState::ExpectInfo, Packet::FollowerInfo(info)) => {
                 self.check_promise(&info, local, now)?;

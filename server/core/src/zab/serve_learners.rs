@@ -4,11 +4,18 @@ use zk_wire::Sid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
 use crate::db::Entry;
+use crate::io::{Output, Outputs};
 use crate::local::Local;
+use crate::status::PeerEvent;
 
 /// Whether a learner that introduces itself can be served; else why not.
-pub(super) fn check_info(info: &LearnerInfo, local: &Local) -> Result<(), String> {
+pub(super) fn check_info(
+    info: &LearnerInfo,
+    local: &Local,
+    out: &mut Outputs,
+) -> Result<(), String> {
     if info.sid == local.cfg.sid {
+        out.push(Output::Event(PeerEvent::DuplicateRefused { sid: info.sid }));
         return Err(format!("it has the same id {} as this server", info.sid));
     }
     if info.config_version > local.ensemble.version() {

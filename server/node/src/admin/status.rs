@@ -107,6 +107,7 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
         },
         election: s.election.as_ref().map(|e| election_page(e, now)),
         peer_failures: context.peer_failures.lines(),
+        duplicate_ids: context.peer_failures.duplicate_ids(),
         uptime_ms: context.clock.elapsed_ms(),
     }
 }

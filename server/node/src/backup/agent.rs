@@ -66,6 +66,9 @@ pub struct RunArguments {
     /// Serve status and metrics over HTTP
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
+    /// The ensemble was restored from this backup: continue it, although it has another ensemble id
+    #[arg(long)]
+    after_restore: bool,
     /// Upload what is committed now, and end
     #[arg(long)]
     once: bool,
@@ -118,6 +121,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
             place: Place {
                 host: host.nodename().to_string_lossy().into_owned(),
                 directory: data_dir.display().to_string(),
+                ensemble: None,
             },
             data_dir,
             process: nonce::fresh().iter().map(|b| format!("{b:02x}")).collect(),
@@ -126,6 +130,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
             log_every: arguments.log_every,
             snapshot_every: arguments.snapshot_every,
             keep: arguments.keep,
+            after_restore: arguments.after_restore,
         },
         archive: None,
         proof: None,
@@ -166,6 +171,7 @@ impl Agent {
             Some(archive) => archive,
             none => {
                 let (store, keys) = (self.store.clone(), self.keys.clone());
+                self.server.place.ensemble.clone_from(&pass.ensemble_id);
                 let opened = Archive::open(store, keys, self.server.clone(), self.options).await?;
                 none.insert(opened)
             }

@@ -338,6 +338,10 @@ impl Router {
             PeerEvent::Transferred { to } => Some(Ok(*to)),
             PeerEvent::TransferFailed { why } => Some(Err((*why).to_owned())),
             PeerEvent::TransferRefused { why } => Some(Err(why.clone())),
+            PeerEvent::DuplicateRefused { sid } => {
+                self.context.peer_failures.record_duplicate(*sid);
+                None
+            }
             PeerEvent::Formed => {
                 self.context.formed.send_replace(Some(Ok(())));
                 None

@@ -1,4 +1,4 @@
-//! Recent failures of TLS and SASL between servers, for the log and the status.
+//! Recent failures of TLS and SASL between servers, and duplicate server ids, for the log and the status.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,11 +6,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use zk_wire::Sid;
 
 use crate::observability::repeated::Repeated;
 
 /// How long a failure is reported. A server that needs the connection tries again much sooner.
 const REPORTED_FOR: Duration = Duration::from_secs(10);
+
+/// How long a duplicate id is reported: longer than the operator waits between two status requests.
+const DUPLICATE_REPORTED_FOR: Duration = Duration::from_secs(60);
 
 /// The most failures that are kept for each direction.
 const KEPT_MAX: usize = 8;
@@ -30,12 +34,15 @@ pub struct PeerFailures {
     /// By whether it was incoming, and the host. Anybody can cause incoming failures, which must not displace the others.
     recent: Mutex<BTreeMap<(bool, String), (Instant, String)>>,
     log: Repeated,
+    /// When a second server was last refused, by id. Only ids of running servers get here.
+    duplicates: Mutex<BTreeMap<Sid, Instant>>,
 }
 
 impl Default for PeerFailures {
     fn default() -> Self {
         Self {
             recent: Mutex::default(),
+            duplicates: Mutex::default(),
             log: Repeated::new("connections between servers failed in TLS or SASL"),
         }
     }
@@ -69,6 +76,27 @@ impl PeerFailures {
         {
             recent.insert(key, (Instant::now(), line));
         }
+    }
+
+    fn current_duplicates(&self) -> MutexGuard<'_, BTreeMap<Sid, Instant>> {
+        let mut duplicates = self
+            .duplicates
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        duplicates.retain(|_, at| at.elapsed() < DUPLICATE_REPORTED_FOR);
+        duplicates
+    }
+
+    /// Remembers that a second server with this id was refused.
+    pub fn record_duplicate(&self, sid: Sid) {
+        self.current_duplicates().insert(sid, Instant::now());
+    }
+
+    /// The ids of the recently refused servers; `None` if there are none.
+    #[must_use]
+    pub fn duplicate_ids(&self) -> Option<Vec<i64>> {
+        let ids: Vec<i64> = self.current_duplicates().keys().map(|sid| sid.0).collect();
+        Some(ids).filter(|ids| !ids.is_empty())
     }
 
     /// The recent failures, outgoing ones first; `None` if there are none.

@@ -20,6 +20,9 @@ static NO_ROOM: LazyLock<Repeated> =
 
 static REFUSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("reconfigurations refused"));
 
+static DUPLICATES: LazyLock<Repeated> =
+    LazyLock::new(|| Repeated::new("servers refused because their id is in use"));
+
 static OVERSIZED: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("oversized requests refused"));
 
@@ -224,6 +227,12 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 true => "stays out of the ensemble until it is restarted",
                 false => "tries again",
             }
+        ),
+        PeerEvent::DuplicateRefused { sid } => DUPLICATES.warn(
+            None,
+            format_args!(
+                "refused a second running server with the id {sid}; stop it, or give it its own id"
+            ),
         ),
         PeerEvent::ForeignHistory => error!(
             "this data directory was restored from a backup or copied from another ensemble, but a quorum of this \

@@ -108,3 +108,33 @@ fn without_a_quorum_probes_answer_and_sessions_are_refused() {
     assert!(Client::connect(&server.client, None).is_err());
     assert!(server.terminate().success());
 }
+
+#[test]
+fn the_leader_reports_a_second_server_with_a_members_id() {
+    let dir = tempfile::tempdir().unwrap();
+    let configs = configs(dir.path());
+    // Server 3 starts last, so that it follows.
+    let mut servers = vec![Server::start(&configs[0]), Server::start(&configs[1])];
+    servers[0].wait_serving();
+    servers.push(Server::start(&configs[2]));
+    servers[2].wait_serving();
+    let leader = &servers[leader_of(&servers)];
+    assert!(leader.status().unwrap().get("duplicateIds").is_none());
+
+    let [client, admin, quorum, election] = free_ports();
+    let text = std::fs::read_to_string(&configs[0]).unwrap();
+    let is_other = |line: &&str| line.starts_with("server.1") || line.starts_with("server.2");
+    let others: Vec<&str> = text.lines().filter(is_other).collect();
+    let members = format!(
+        "{}\nserver.3=127.0.0.1:{quorum}:{election}\n",
+        others.join("\n")
+    );
+    let home = dir.path().join("clone");
+    let config = write_config(&home, client, admin, &members);
+    std::fs::write(home.join("data/myid"), "3\n").unwrap();
+    let _clone = Server::start(&config);
+    wait_for("the report", || {
+        (leader.status()?["duplicateIds"] == serde_json::json!([3])).then_some(())
+    });
+    assert_eq!(servers[2].status().unwrap()["serving"], true);
+}

@@ -137,3 +137,43 @@ fn the_files_of_another_server_are_only_read() {
             .any(|volume| volume["persistentVolumeClaim"] == claim)
     );
 }
+
+#[test]
+fn a_separate_log_directory_is_restored_from_the_same_or_another_claim() {
+    for (claim, directory, claims) in [("data", "/backups/log", 1), ("log", "/old-log/log", 2)] {
+        let mut object = ensemble(3);
+        let from = json!({"volume": {"claimName": "data"}, "logVolume": {"claimName": claim, "path": "log"}});
+        object.spec.bootstrap = serde_json::from_value(json!({"fromBackup": from})).unwrap();
+        object.status = None;
+        let set = json!(built(&validate(&object, &defaults()).unwrap().unwrap()).voters);
+        let pod = &set["spec"]["template"]["spec"];
+        let args = pod["initContainers"][0]["args"].as_array().unwrap();
+        assert!(
+            args.ends_with(&[json!("--data-log-dir"), json!(directory)]),
+            "{args:?}"
+        );
+        let volumes = pod["volumes"].as_array().unwrap().iter();
+        assert_eq!(
+            volumes
+                .filter(|v| v["persistentVolumeClaim"]["readOnly"] == true)
+                .count(),
+            claims
+        );
+    }
+}
+
+#[test]
+fn the_agent_continues_only_the_backup_that_was_restored() {
+    for (url, continues) in [("s3://backups/demo", true), ("s3://backups/other", false)] {
+        let mut object = ensemble(3);
+        object.spec.backup = Some(backup());
+        object.spec.bootstrap =
+            serde_json::from_value(json!({"fromBackup": {"url": url}})).unwrap();
+        let set = json!(built(&validate(&object, &defaults()).unwrap().unwrap()).backup);
+        assert_eq!(
+            set.to_string().contains("--after-restore"),
+            continues,
+            "{url}"
+        );
+    }
+}

@@ -139,3 +139,28 @@ fn the_client_service_selects_the_majority() {
         assert_eq!(refused.len(), patches);
     }
 }
+
+#[test]
+fn an_unready_voter_keeps_its_old_name_until_the_finish() {
+    let mut ensemble = valid_from_ensemble(3);
+    let of_service = json!({"selector": {"app": "zookeeper"}, "clusterIP": "None", "ports": [{"name": "f", "port": 2888}]});
+    let record = MigrationStatus {
+        moved: vec![3],
+        peer_service: "headless".to_owned(),
+        ..MigrationStatus::default()
+    };
+    for is_finished in [false, true] {
+        ensemble.formation.complete = is_finished;
+        let mut observed = healthy(&ensemble, 1).unready(3, 1);
+        let (spec, services) = (
+            ensemble.migration.as_ref().unwrap(),
+            [service("headless", &of_service)],
+        );
+        observed.old.services = old_services(&ensemble, spec, Some(&template()), &services, &[]);
+        let slices = shown(&endpoint_slices(&ensemble, &observed, Some(&record), &[]));
+        assert!(
+            slices[0].ends_with(&format!("zookeeper-2=10.244.3.2/{}", !is_finished)),
+            "{slices:?}"
+        );
+    }
+}

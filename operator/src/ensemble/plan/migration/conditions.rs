@@ -9,7 +9,9 @@ use super::Next;
 use super::voters::Voters;
 use crate::ensemble::certificates;
 use crate::ensemble::condition::{Condition, ConditionStatus};
-use crate::ensemble::plan::{START_GRACE_S, seconds_since, serves};
+use crate::ensemble::observe::Observed;
+use crate::ensemble::plan::{START_GRACE_S, conditions, seconds_since, serves};
+use crate::ensemble::validate::migration::MigrationSpec;
 
 /// All conditions, and the operation.
 pub(super) fn of(
@@ -26,11 +28,13 @@ pub(super) fn of(
         started_at: None,
     });
     let zones = "the zones are not compared before the migration is finished";
+    let quorum = quorum_available(voters);
+    let degraded = degraded(voters, &quorum, now);
     let always = [
-        ready(voters, record, &progressing),
-        quorum_available(voters),
+        ready(voters, record, &progressing, &quorum),
+        quorum,
         progressing,
-        degraded(voters, now),
+        degraded,
         disruption_safe(voters),
         Condition::new(
             condition_type::ZONE_FAULT_TOLERANT,
@@ -44,13 +48,63 @@ pub(super) fn of(
     (always.into_iter().chain(certificates).collect(), operation)
 }
 
+/// After the finish: overrides `Ready` and `Degraded` if old servers are back, and returns whether they are.
+pub(super) fn report_old_servers(
+    spec: &MigrationSpec,
+    observed: &Observed,
+    conditions: &mut [Condition],
+) -> bool {
+    let set = &spec.set;
+    let running: Vec<String> = observed
+        .old
+        .pods
+        .keys()
+        .map(|id| spec.pod_of(*id))
+        .collect();
+    let is_wanted = observed
+        .old
+        .set
+        .as_ref()
+        .is_some_and(|set| !set.ids.is_empty());
+    let (reason, what) = match (running.is_empty(), is_wanted) {
+        (false, _) => (
+            "OldServerRunning",
+            format!(
+                "{} started after the migration, and may serve outdated data",
+                running.join(", ")
+            ),
+        ),
+        (true, true) => (
+            "OldServersRecreated",
+            format!("StatefulSet {set} was scaled up after the migration"),
+        ),
+        (true, false) => return false,
+    };
+    let message =
+        format!("{what}; retire its owner, as kubectl quorate migrate plan {set} describes");
+    for condition in conditions {
+        let status = match condition.kind {
+            condition_type::DEGRADED => ConditionStatus::True,
+            condition_type::READY if !running.is_empty() => ConditionStatus::False,
+            _ => continue,
+        };
+        *condition = Condition::new(condition.kind, status, reason, message.clone());
+    }
+    true
+}
+
 /// What is wrong with the new servers.
 fn troubles(voters: &Voters<'_>) -> Vec<String> {
     let ids = voters.ids.iter();
     ids.filter_map(|id| voters.trouble_of_new(*id)).collect()
 }
 
-fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Condition) -> Condition {
+fn ready(
+    voters: &Voters<'_>,
+    record: &MigrationStatus,
+    progressing: &Condition,
+    quorum: &Condition,
+) -> Condition {
     let condition = |status, reason, message: String| {
         Condition::new(condition_type::READY, status, reason, message)
     };
@@ -68,6 +122,12 @@ fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Condition)
             "VotersNotServing",
             troubles.join("; "),
         )
+    } else if quorum.status != ConditionStatus::True {
+        condition(
+            ConditionStatus::False,
+            quorum.reason,
+            quorum.message.clone(),
+        )
     } else if let Some(pod) = pods.find(|pod| pod.ready_since.is_none()) {
         let message = format!("waiting for the readiness probe of {}", pod.pod);
         condition(ConditionStatus::False, "VotersNotReady", message)
@@ -83,7 +143,13 @@ fn ready(voters: &Voters<'_>, record: &MigrationStatus, progressing: &Condition)
 fn quorum_available(voters: &Voters<'_>) -> Condition {
     let kind = condition_type::QUORUM_AVAILABLE;
     let Some(id) = voters.leader() else {
-        let message = format!("no server has a leader; {}", voters.absent().join("; "));
+        let absent = voters.absent().join("; ");
+        let old = || voters.observed.old.pods.values();
+        let silent = old().filter(|pod| pod.ready_since.is_some() && pod.report.is_none());
+        if silent.count() * 2 > voters.ids.len() {
+            return Condition::new(kind, ConditionStatus::Unknown, "MembersUnreachable", absent);
+        }
+        let message = format!("no server has a leader; {absent}");
         return Condition::new(kind, ConditionStatus::False, "NoLeader", message);
     };
     let pod = match voters.new_votes(id) {
@@ -126,7 +192,7 @@ fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Co
     }
 }
 
-fn degraded(voters: &Voters<'_>, now: Timestamp) -> Condition {
+fn degraded(voters: &Voters<'_>, quorum: &Condition, now: Timestamp) -> Condition {
     let condition = |status, reason, message: String| {
         Condition::new(condition_type::DEGRADED, status, reason, message)
     };
@@ -140,9 +206,28 @@ fn degraded(voters: &Voters<'_>, now: Timestamp) -> Condition {
         );
         return condition(ConditionStatus::True, "OldServerRunning", message);
     }
-    let is_wanted = voters.stage() != MigrationStage::Follow || !voters.moved.is_empty();
-    let obstacles = voters.obstacles();
-    if is_wanted && !obstacles.is_empty() {
+    if let Some(duplicate) = conditions::duplicate_id(voters.observed) {
+        return duplicate;
+    }
+    match quorum.status {
+        ConditionStatus::True => {}
+        ConditionStatus::False => {
+            return condition(ConditionStatus::True, "QuorumLost", quorum.message.clone());
+        }
+        ConditionStatus::Unknown => {
+            return condition(ConditionStatus::True, quorum.reason, quorum.message.clone());
+        }
+    }
+    let switches = voters.stage() != MigrationStage::Follow;
+    let mut obstacles = Vec::new();
+    if switches || !voters.moved.is_empty() {
+        obstacles.extend(voters.obstacles());
+    }
+    if switches {
+        obstacles.extend(voters.risks());
+    }
+    obstacles.extend(voters.unfit());
+    if !obstacles.is_empty() {
         return condition(
             ConditionStatus::True,
             "MigrationBlocked",

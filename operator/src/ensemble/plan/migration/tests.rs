@@ -1,6 +1,7 @@
 //! Random migrations of a simulated ensemble. Stages change at any time, steps are lost or come late, and servers
 //! crash and lose their disks.
 
+mod hazards;
 mod tables;
 mod tls;
 
@@ -117,7 +118,8 @@ impl World {
                     }
                     .to_owned(),
                 ),
-                version: Some("3.9.5".to_owned()),
+                version: Some("3.9.7".to_owned()),
+                conf: None,
             }),
         };
         observed.old.set = Some(self.set.clone());
@@ -310,8 +312,12 @@ fn old_servers_that_somebody_starts_are_stopped_again() {
         world.run_to(state, dice);
         world.set.ids = (1..=3).collect();
         let plan = world.look();
-        let is_named = condition(&plan, condition_type::DEGRADED).reason == "OldServerRunning";
-        assert_eq!(is_named, state == MigrationState::Switched);
+        let expected = if stage == MigrationStage::Switch {
+            "OldServerRunning"
+        } else {
+            "OldServersRecreated"
+        };
+        assert_eq!(condition(&plan, condition_type::DEGRADED).reason, expected);
         world.take(&plan.step.unwrap());
         assert_eq!(world.set.ids, BTreeSet::new());
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use quorate_crd::{
-    MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer,
+    MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer, Risk,
 };
+use quorate_preflight::Blocker;
 
 use super::{Next, tls};
 use crate::ensemble::observe::Observed;
@@ -171,7 +172,7 @@ impl<'a> Voters<'a> {
         };
         let mut obstacles = Vec::new();
         if self.ids.len() < 3 {
-            let why = "with one voter there is no quorum while its vote moves; stop it, and use bootstrap.fromBackup";
+            let why = "with one voter there is no quorum while its vote moves; migrate with a pause, as kubectl quorate migrate plan describes";
             obstacles.push(why.to_owned());
         }
         let mut known = &set.ids | &self.moved;
@@ -210,11 +211,45 @@ impl<'a> Voters<'a> {
         obstacles
     }
 
+    /// The blocker if old servers could start again after their votes have moved.
+    pub(super) fn unfenced(&self) -> Option<String> {
+        let gap = self.observed.old.fence_gap.as_ref()?;
+        let blocker = Blocker {
+            text: format!(
+                "{gap}, so they could start again and lose writes; set migrationPolicy.enabled=true in the operator's chart"
+            ),
+            risk: Some(Risk::Unfenced),
+        };
+        Some(blocker.to_string())
+    }
+
+    /// The findings that block the switch, and never the way back.
+    pub(super) fn risks(&self) -> Vec<String> {
+        let is_accepted = |risk: Risk| self.spec.accepted.contains(&risk);
+        let findings = self.observed.old.findings.iter();
+        let open = findings.filter(|finding| !finding.risk.is_some_and(is_accepted));
+        open.map(Blocker::to_string)
+            .chain(self.unfenced())
+            .collect()
+    }
+
+    /// The first new server that is in sync and must not vote, for example because the old members have changed.
+    pub(super) fn unfit(&self) -> Option<String> {
+        let is_unfit = |id: &&u8| {
+            let serves = report_of(self.observed, **id).is_some_and(|report| report.serving);
+            serves
+                && self
+                    .new_report(**id)
+                    .is_some_and(|new| new.problem.is_some() && !new.is_restarting())
+        };
+        self.trouble_of_new(*self.ids.iter().find(is_unfit)?)
+    }
+
     /// Everything that keeps an old server from being stopped.
     pub(super) fn blockers(&self) -> Vec<String> {
         let waiting = self.ids.difference(&self.moved);
         let waiting = waiting.filter_map(|id| self.trouble_of_new(*id)).collect();
-        [self.obstacles(), self.absent(), waiting].concat()
+        [self.obstacles(), self.risks(), self.absent(), waiting].concat()
     }
 
     /// The step that has the old StatefulSet run the servers that have their votes, and no others.
@@ -313,6 +348,7 @@ impl<'a> Voters<'a> {
             blockers: self.blockers(),
             old_servers: old.pods.keys().map(server).collect(),
             services: old.services.iter().map(|s| s.name.clone()).collect(),
+            selectors: old.selectors(),
         }
     }
 }

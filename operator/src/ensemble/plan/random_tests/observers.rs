@@ -193,6 +193,7 @@ fn server(id: u8, base: u8, pod: &Pod, leader: Option<u8>, broken: &[u32]) -> Se
         report: leader.map(|leader| MemberReport {
             server_id: id,
             peer_failure: None,
+            duplicate_id: None,
             instance_id: String::new(),
             role: ReportedRole::Observer,
             serving: true,

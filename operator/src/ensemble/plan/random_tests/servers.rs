@@ -180,6 +180,7 @@ impl Servers {
         Some(MemberReport {
             server_id: id,
             peer_failure: None,
+            duplicate_id: None,
             instance_id: self
                 .processes
                 .get(&id)

@@ -15,6 +15,7 @@ use super::link::{Link, LinkState};
 use super::{Leading, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
+use crate::status::PeerEvent;
 use crate::time::Now;
 
 /// The zxid of the PING that tests whether the process behind an older link still runs. The counter identifies the
@@ -68,6 +69,9 @@ impl Leading {
     pub(super) fn reject_duplicate(&mut self, older: LinkId, zxid: Zxid, out: &mut Outputs) {
         let parked = LinkState::AwaitOlderLink(older);
         for id in self.links_where(|id, link| link.state == parked && duplicate_probe(id) == zxid) {
+            if let Some(sid) = self.links.get(&id).and_then(|link| link.sid) {
+                out.push(Output::Event(PeerEvent::DuplicateRefused { sid }));
+            }
             if self.links.get(&id).is_some_and(Link::has_extensions) {
                 let (link, packet) = (id, Packet::DuplicateId);
                 out.push(Output::ToLink { link, packet });

@@ -27,7 +27,7 @@ impl Leading {
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), String> {
-        check_info(info, local)?;
+        check_info(info, local, out)?;
         let known = local.epochs.accepted.max(self.restored_into);
         if !is_plausible(info.accepted_epoch, known) {
             let promised = info.accepted_epoch;

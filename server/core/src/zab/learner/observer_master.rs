@@ -522,7 +522,7 @@ fn observer_info(
     local: &Local,
     out: &mut Outputs,
 ) -> Result<(), String> {
-    check_info(info, local)?;
+    check_info(info, local, out)?;
     let epoch = local.epochs.current;
     if info.accepted_epoch > epoch {
         return Err(format!(

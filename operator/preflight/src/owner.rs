@@ -1,0 +1,164 @@
+//! The controller or tool that would recreate the old StatefulSet: how to pause it, and how to retire it.
+
+use kube::ResourceExt;
+
+use crate::Installation;
+
+/// A manager of the old StatefulSet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// A `ZookeeperCluster` of pravega's operator, which the Solr operator uses too.
+    Pravega(String),
+    /// A `ZookeeperCluster` of Stackable's operator.
+    Stackable(String),
+    /// An object of another controller: its kind and name.
+    Controller(String, String),
+    /// A Helm release.
+    Helm(String),
+    /// An Application of Argo CD, or a HelmRelease or Kustomization of Flux: the tool and the object's name.
+    GitOps(&'static str, String),
+}
+
+const PRAVEGA_KIND: &str = "zookeepercluster.zookeeper.pravega.io";
+const STACKABLE_KIND: &str = "zookeepercluster.zookeeper.stackable.tech";
+
+/// Names go into commands that users paste into a shell.
+fn name(text: &str) -> Option<String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    (text.starts_with(char::is_alphanumeric) && text.chars().all(is_plain)).then(|| text.to_owned())
+}
+
+impl Owner {
+    /// Its kind and name.
+    pub fn title(&self) -> String {
+        match self {
+            Self::Pravega(name) => format!("ZookeeperCluster {name} of pravega's operator"),
+            Self::Stackable(name) => format!("ZookeeperCluster {name} of Stackable's operator"),
+            Self::Controller(kind, name) => format!("{kind} {name}"),
+            Self::Helm(name) => format!("Helm release {name}"),
+            Self::GitOps(tool, name) => format!("{name} of {tool}"),
+        }
+    }
+
+    /// How to keep it from changing the StatefulSet and the Services during the switch.
+    pub fn pause(&self, namespace: &str) -> String {
+        match self {
+            Self::Pravega(_) => "scale the Deployment of pravega's operator to 0".to_owned(),
+            Self::Stackable(name) => format!(
+                "kubectl patch {STACKABLE_KIND} {name} -n {namespace} --type merge -p \
+                 '{{\"spec\":{{\"clusterOperation\":{{\"reconciliationPaused\":true}}}}}}'"
+            ),
+            Self::Controller(..) => format!("stop the controller of {}", self.title()),
+            Self::Helm(name) => format!("do not upgrade or roll back the release {name}"),
+            Self::GitOps(..) => format!("suspend {}", self.title()),
+        }
+    }
+
+    /// Shell lines that make it give up the old servers, and leave their Services in place.
+    fn retire(&self, namespace: &str) -> Vec<String> {
+        let orphan = |kind: &str, name: &str| {
+            format!("kubectl delete {kind} {name} -n {namespace} --cascade=orphan")
+        };
+        match self {
+            Self::Pravega(name) => vec![
+                "# If a SolrCloud or a chart created this object, point that to the new ensemble first.".to_owned(),
+                format!(
+                    "kubectl patch {PRAVEGA_KIND} {name} -n {namespace} --type merge -p \
+                     '{{\"metadata\":{{\"finalizers\":null}}}}'"
+                ),
+                orphan(PRAVEGA_KIND, name),
+            ],
+            Self::Stackable(name) => vec![
+                "# Keep your ZookeeperZnode objects while this one exists: deleting one deletes its data.".to_owned(),
+                orphan(STACKABLE_KIND, name),
+            ],
+            Self::Controller(kind, name) => vec![orphan(kind, name)],
+            Self::Helm(name) => vec![
+                "# If the release has more than ZooKeeper, upgrade it with ZooKeeper turned off and the address of the"
+                    .to_owned(),
+                "# new ensemble, and skip the next command. Do not run helm uninstall: it deletes the Services.".to_owned(),
+                format!("kubectl delete secret -n {namespace} -l owner=helm,name={name}"),
+            ],
+            Self::GitOps(..) => vec![format!(
+                "# Remove ZooKeeper from the source of {}, then resume it.",
+                self.title()
+            )],
+        }
+    }
+}
+
+impl Installation {
+    /// The managers of the StatefulSet, the outermost first.
+    pub fn owners(&self) -> Vec<Owner> {
+        let (labels, annotations) = (self.set.labels(), self.set.annotations());
+        let tracked = annotations.get("argocd.argoproj.io/tracking-id");
+        let application = tracked.and_then(|id| id.split(':').next());
+        let label = |key: &str| labels.get(key).map(String::as_str);
+        let gitops = [
+            (
+                "Argo CD",
+                application.or(label("argocd.argoproj.io/instance")),
+            ),
+            ("Flux", label("helm.toolkit.fluxcd.io/name")),
+            ("Flux", label("kustomize.toolkit.fluxcd.io/name")),
+        ];
+        let gitops = gitops.into_iter();
+        let gitops = gitops.filter_map(|(tool, object)| Some(Owner::GitOps(tool, name(object?)?)));
+        let release = annotations.get("meta.helm.sh/release-name");
+        let release = release.and_then(|release| name(release)).map(Owner::Helm);
+        let controllers = self.set.owner_references().iter().filter_map(|owner| {
+            let object = name(&owner.name)?;
+            Some(match owner.api_version.split('/').next()? {
+                "zookeeper.pravega.io" => Owner::Pravega(object),
+                "zookeeper.stackable.tech" => Owner::Stackable(object),
+                _ => Owner::Controller(name(&owner.kind)?, object),
+            })
+        });
+        gitops.chain(release).chain(controllers).collect()
+    }
+
+    /// Shell lines that retire the installation after the migration has finished. The owners go first: one that
+    /// outlives the volumes would create an empty ensemble under the old names.
+    pub fn retirement(&self, servers: usize, services: &[String]) -> Vec<String> {
+        let (set, namespace) = (
+            self.set.name_any(),
+            self.set.namespace().unwrap_or_default(),
+        );
+        let services: Vec<String> = services
+            .iter()
+            .filter_map(|service| name(service))
+            .collect();
+        let owners = self.owners();
+        let mut lines = Vec::new();
+        let prunes = |owner: &Owner| matches!(owner, Owner::Helm(_) | Owner::GitOps(..));
+        if !services.is_empty() && owners.iter().any(prunes) {
+            lines.push(format!(
+                "kubectl annotate service {} -n {namespace} --overwrite helm.sh/resource-policy=keep \
+                 argocd.argoproj.io/sync-options=Prune=false,Delete=false kustomize.toolkit.fluxcd.io/prune=disabled",
+                services.join(" ")
+            ));
+        }
+        if owners.is_empty() {
+            lines.push("# Remove the StatefulSet from the manifests that you apply.".to_owned());
+        }
+        lines.extend(owners.iter().flat_map(|owner| owner.retire(&namespace)));
+        lines.push(format!(
+            "kubectl delete statefulset {set} -n {namespace} --ignore-not-found"
+        ));
+        let templates = self
+            .claim_templates()
+            .iter()
+            .filter_map(|t| name(&t.name_any()));
+        let claims = templates.flat_map(|template| {
+            let set = &set;
+            (0..servers).map(move |ordinal| format!("{template}-{set}-{ordinal}"))
+        });
+        let claims = claims.collect::<Vec<_>>().join(" ");
+        if !claims.is_empty() {
+            lines.push(format!(
+                "kubectl delete pvc {claims} -n {namespace} --ignore-not-found"
+            ));
+        }
+        lines
+    }
+}

@@ -1,0 +1,263 @@
+//! Installations that are arranged like those of common charts and operators.
+
+use serde_json::{Value, from_value, json};
+
+use super::*;
+
+fn installation(container: Value, volumes: Value, claims: &[&str]) -> Installation {
+    let claims: Vec<Value> = claims
+        .iter()
+        .map(|name| json!({"metadata": {"name": name}}))
+        .collect();
+    let set = json!({
+        "metadata": {"name": "zk", "namespace": "shop"},
+        "spec": {
+            "selector": {"matchLabels": {"app": "zk"}},
+            "template": {
+                "metadata": {"labels": {"app": "zk"}},
+                "spec": {"containers": [{"name": "sidecar"}, container], "volumes": volumes},
+            },
+            "volumeClaimTemplates": claims,
+        },
+    });
+    Installation {
+        set: from_value(set).unwrap(),
+        ..Installation::default()
+    }
+}
+
+fn config_map(data: Value) -> Vec<ConfigMap> {
+    vec![from_value(json!({"metadata": {"name": "conf"}, "data": data})).unwrap()]
+}
+
+fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
+}
+
+fn claim(template: &str, path: &str) -> Location {
+    Location::Claim {
+        template: template.to_owned(),
+        path: path.to_owned(),
+    }
+}
+
+fn blockers(installation: &Installation, config: &BTreeMap<String, String>) -> Vec<Blocker> {
+    let labels = &pairs(&[(quorate_crd::ENSEMBLE_LABEL, "orders")]);
+    installation.blockers(Target { labels, config })
+}
+
+fn with_variables(variables: &[(&str, &str)]) -> Installation {
+    let env: Vec<Value> = variables
+        .iter()
+        .map(|(name, value)| json!({"name": name, "value": value}))
+        .collect();
+    let mounts = json!([{"name": "data", "mountPath": "/bitnami/zookeeper"}]);
+    let container = json!({"name": "zookeeper", "env": env, "volumeMounts": mounts});
+    installation(container, json!([]), &["data"])
+}
+
+#[test]
+fn variables_and_jvm_flags_are_carried_over() {
+    let old = with_variables(&[
+        ("ZOO_TICK_TIME", "3000"),
+        ("ZOO_DATA_LOG_DIR", ""),
+        ("ZOO_ENABLE_AUTH", "no"),
+        ("ZOO_4LW_COMMANDS_WHITELIST", "srvr, mntr"),
+        ("ZOO_CFG_znode_container_maxNeverUsedIntervalMs", "5"),
+        (
+            "ZOO_CFG_EXTRA",
+            "maxClientCnxns=0 localSessionsEnabled=true",
+        ),
+        (
+            "JVMFLAGS",
+            "-Xmx1g -Djute.maxbuffer=0x500000 -Dzookeeper.extendedTypesEnabled=true",
+        ),
+    ]);
+    let settings = old.settings();
+    let expected = pairs(&[
+        ("4lw.commands.whitelist", "srvr, mntr"),
+        ("extendedTypesEnabled", "true"),
+        ("jute.maxbuffer", "0x500000"),
+        ("localSessionsEnabled", "true"),
+        ("maxClientCnxns", "0"),
+        ("tickTime", "3000"),
+        ("znode.container.maxNeverUsedIntervalMs", "5"),
+    ]);
+    assert_eq!(settings.carried(), expected);
+    assert_eq!(
+        (old.data(&settings), old.log(&settings)),
+        (claim("data", "data"), None)
+    );
+    assert_eq!(blockers(&old, &expected), []);
+    assert_eq!(blockers(&old, &pairs(&[])).len(), 5);
+}
+
+#[test]
+fn only_a_new_value_that_breaks_clients_blocks() {
+    for (key, old, new, blocks) in [
+        ("jute.maxbuffer", "8388608", None, true),
+        ("jute.maxbuffer", "8388608", Some("9000000"), false),
+        ("jute.maxbuffer", "${SIZE}", None, true),
+        ("jute.maxbuffer", "${SIZE}", Some("1"), false),
+        ("maxClientCnxns", "60", None, false),
+        ("maxClientCnxns", "0", Some("1000"), true),
+        ("maxClientCnxns", "2000", Some("0"), false),
+        ("maxSessionTimeout", "40000", None, false),
+        ("maxSessionTimeout", "60000", None, true),
+        ("minSessionTimeout", "-1", None, false),
+        ("minSessionTimeout", "1000", None, true),
+        ("skipACL", "yes", Some("no"), true),
+        ("skipACL", "no", None, false),
+        ("initLimit", "300", None, false),
+    ] {
+        let installation = with_variables(&[(key, old)]);
+        let config = pairs(new.map(|new| (key, new)).as_slice());
+        let found = blockers(&installation, &config);
+        assert_eq!(!found.is_empty(), blocks, "{key}: {old} to {new:?}");
+    }
+}
+
+#[test]
+fn a_password_digest_is_required_and_never_shown() {
+    let flag = "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:c2VjcmV0";
+    let old = with_variables(&[("JVMFLAGS", flag)]);
+    assert_eq!(old.settings().carried(), pairs(&[]));
+    let text = blockers(&old, &pairs(&[]))[0].to_string();
+    assert!(
+        text.contains("superDigest") && !text.contains("c2VjcmV0"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("add DifferentSettings to spec.migration.acceptRisks"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_mounted_file_is_read_and_an_empty_dir_is_recognized() {
+    let mounts =
+        json!([{"name": "data", "mountPath": "/data"}, {"name": "conf", "mountPath": "/conf"}]);
+    let volumes =
+        json!([{"name": "data", "emptyDir": {}}, {"name": "conf", "configMap": {"name": "conf"}}]);
+    let mut old = installation(
+        json!({"name": "zookeeper", "volumeMounts": mounts}),
+        volumes,
+        &[],
+    );
+    assert_eq!(config_map_names(&old.set), ["conf".to_owned()].into());
+    let file =
+        "\u{feff}skipACL = yes\r\n# tickTime=1\r\ndataDir=/data\r\nmaxSessionTimeout=90000\r\n";
+    old.config_maps = config_map(json!({"zoo.cfg": file}));
+    old.conf = Some(
+        "maxSessionTimeout=40000\nsecureClientPort=-1\ndataLogDir=/data/version-2\n".to_owned(),
+    );
+    let settings = old.settings();
+    let config = settings.carried();
+    assert_eq!(
+        config,
+        pairs(&[("maxSessionTimeout", "40000"), ("skipACL", "yes")])
+    );
+    assert!(!settings.is_on("secureClientPort") && old.log(&settings).is_none());
+    let risks: Vec<_> = blockers(&old, &config).iter().map(|b| b.risk).collect();
+    assert_eq!(risks, [Some(Risk::EphemeralStorage)]);
+}
+
+#[test]
+fn a_script_that_writes_the_config_is_read() {
+    let script = "DIR=/var/lib/zk/data &&\n{\necho \"dataDir=${DIR}\"\necho skipACL=true\necho 'dataLogDir=/var/lib/zk/log'\n} > zoo.cfg\n\
+                  echo \"JVMFLAGS=\\\"-Xms1g -Djute.maxbuffer=8388608\\\"\" > java.env\n\
+                  echo \"weight.1=10\" >> zoo.cfg";
+    let mounts = json!([{"name": "store", "mountPath": "/var/lib/zk"}]);
+    let container =
+        json!({"name": "zookeeper", "command": ["bash", "-c", script], "volumeMounts": mounts});
+    let old = installation(container, json!([]), &["store"]);
+    let settings = old.settings();
+    assert_eq!(settings.carried(), pairs(&[("jute.maxbuffer", "8388608")]));
+    assert_eq!(old.data(&settings), claim("store", "data"));
+    assert_eq!(old.log(&settings), Some(claim("store", "log")));
+    let found = blockers(&old, &settings.carried());
+    assert!(matches!(&found[..], [Blocker { text, risk: None }] if text.contains("weights")));
+}
+
+#[test]
+fn pulsar_has_its_own_request_limit() {
+    let container = json!({
+        "name": "broker-zk",
+        "ports": [{"containerPort": 2888}],
+        "args": ["OPTS=\"-Dreadonlymode.enabled=false ${OPTS}\" exec bin/pulsar zookeeper;"],
+        "envFrom": [{"configMapRef": {"name": "conf"}}],
+        "volumeMounts": [{"name": "data", "mountPath": "/pulsar/data"}],
+    });
+    let mut old = installation(container, json!([]), &["data"]);
+    old.config_maps =
+        config_map(json!({"dataDir": "/pulsar/data/zookeeper", "PULSAR_PREFIX_tickTime": "1000"}));
+    let settings = old.settings();
+    assert_eq!(
+        settings.carried(),
+        pairs(&[("jute.maxbuffer", "10485760"), ("tickTime", "1000")])
+    );
+    assert_eq!(old.data(&settings), claim("data", "zookeeper"));
+}
+
+#[test]
+fn the_printed_policy_opens_exactly_the_blocked_direction() {
+    let own = json!({"matchLabels": {"app": "zk"}});
+    let peers = json!({"ports": [{"port": 2888}, {"port": 3888}], "from": [{"podSelector": own}]});
+    let policy = json!({"metadata": {"name": "closed"}, "spec": {
+        "podSelector": own,
+        "policyTypes": ["Ingress", "Egress"],
+        "egress": [{}],
+        "ingress": [{"ports": [{"port": 2181}]}, peers],
+    }});
+    let mut old = with_variables(&[]);
+    let labels = pairs(&[(quorate_crd::ENSEMBLE_LABEL, "orders")]);
+    assert_eq!(old.missing_policy("orders", &labels), None);
+    old.policies.push(from_value(policy).unwrap());
+    assert!(
+        blockers(&old, &pairs(&[]))[0]
+            .text
+            .starts_with("NetworkPolicy closed")
+    );
+    let remedy = old.missing_policy("orders", &labels).unwrap();
+    assert_eq!(remedy["spec"]["policyTypes"], json!(["Ingress"]));
+    old.policies.push(from_value(remedy).unwrap());
+    assert_eq!(blockers(&old, &pairs(&[])), []);
+}
+
+#[test]
+fn owners_are_retired_before_the_volumes() {
+    let mut old = with_variables(&[]);
+    let owner = json!([{"apiVersion": "zookeeper.pravega.io/v1beta1", "kind": "ZookeeperCluster", "name": "zk", "uid": "u"}]);
+    old.set.metadata.owner_references = from_value(owner).unwrap();
+    old.set.metadata.annotations = Some(pairs(&[
+        ("meta.helm.sh/release-name", "solr"),
+        (
+            "argocd.argoproj.io/tracking-id",
+            "$(reboot):apps/StatefulSet:shop/zk",
+        ),
+    ]));
+    assert_eq!(
+        old.owners(),
+        [
+            Owner::Helm("solr".to_owned()),
+            Owner::Pravega("zk".to_owned())
+        ]
+    );
+    let lines = old.retirement(2, &["zk-client".to_owned()]);
+    let commands: Vec<&String> = lines.iter().filter(|line| !line.starts_with('#')).collect();
+    let beginnings = [
+        "kubectl annotate service zk-client -n shop",
+        "kubectl delete secret -n shop -l owner=helm,name=solr",
+        "kubectl patch zookeepercluster.zookeeper.pravega.io zk",
+        "kubectl delete zookeepercluster.zookeeper.pravega.io zk -n shop --cascade=orphan",
+        "kubectl delete statefulset zk -n shop",
+        "kubectl delete pvc data-zk-0 data-zk-1 -n shop",
+    ];
+    assert_eq!(commands.len(), beginnings.len());
+    for (command, beginning) in commands.iter().zip(beginnings) {
+        assert!(command.starts_with(beginning), "{command}");
+    }
+}

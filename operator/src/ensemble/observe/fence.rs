@@ -1,0 +1,76 @@
+//! Tests the fence of a migration: the chart's admission policy, which refuses the pods of old servers.
+//!
+//! A policy may be missing, bound to other namespaces, or not yet loaded by the API server. So the operator does not read
+//! it, but submits pods as dry runs and expects its refusal.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::Client;
+use kube::api::{Api, PostParams};
+use serde_json::json;
+
+use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::migration::MigrationSpec;
+
+/// Part of the policy's message.
+pub(in crate::ensemble) const REFUSAL: &str = "has the vote of this server";
+
+/// The policy always refuses the pod with the name of the old StatefulSet and this suffix.
+const PROBE_SUFFIX: &str = "fence-probe";
+
+/// A pod that the restricted Pod Security Standard admits, so that the request reaches the policy.
+fn probe(ensemble: &ValidatedEnsemble, name: &str) -> Result<Pod, serde_json::Error> {
+    serde_json::from_value(json!({
+        "metadata": {"name": name, "labels": {"statefulset.kubernetes.io/pod-name": name}},
+        "spec": {"containers": [{
+            "name": "probe",
+            "image": ensemble.image,
+            "resources": ensemble.resources,
+            "securityContext": {
+                "allowPrivilegeEscalation": false,
+                "capabilities": {"drop": ["ALL"]},
+                "runAsNonRoot": true,
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+        }]},
+    }))
+}
+
+/// Why the fence is not proven for every moved id, or for the probe before any has moved; `None` if it is.
+pub(super) async fn gap(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+    spec: &MigrationSpec,
+) -> Result<Option<String>, ReconcileError> {
+    const CALL: &str = "test the admission policy for migrations by a dry run";
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let names: Vec<String> = match spec.moved() {
+        [] => vec![format!("{}-{PROBE_SUFFIX}", spec.set)],
+        moved => moved.iter().map(|id| spec.pod_of(*id)).collect(),
+    };
+    let params = PostParams {
+        dry_run: true,
+        field_manager: None,
+    };
+    for name in names {
+        let pod = probe(ensemble, &name)
+            .map_err(kube::Error::SerdeError)
+            .called(CALL)?;
+        let why = match pods.create(&params, &pod).await {
+            Err(kube::Error::Api(status)) if status.message.contains(REFUSAL) => continue,
+            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
+                format!(
+                    "the admission policy for migrations cannot be tested ({})",
+                    status.message
+                )
+            }
+            // Admission comes before the check for an existing pod.
+            Err(error) if !matches!(&error, kube::Error::Api(status) if status.code == 409) => {
+                return Err(error).called(CALL);
+            }
+            Ok(_) | Err(_) => "no admission policy refuses the pods of old servers".to_owned(),
+        };
+        return Ok(Some(why));
+    }
+    Ok(None)
+}

@@ -1,0 +1,138 @@
+//! Owners that recreate old servers, a missing fence, a lost leader, and findings of the inspection.
+
+use MigrationStage::{Finish, Follow, Switch};
+use condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
+use quorate_crd::Risk;
+use quorate_preflight::Blocker;
+
+use super::tables::{moved, planned};
+use super::*;
+use crate::ensemble::condition::ConditionStatus;
+
+fn unfenced(mut observed: Observed) -> Observed {
+    observed.old.fence_gap = Some("no policy".to_owned());
+    observed
+}
+
+#[test]
+fn a_recreated_stateful_set_is_stopped_and_reported_after_the_finish() {
+    let mut world = moved(&[1, 2, 3], Finish);
+    world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    assert_eq!(condition(&world.look(), DEGRADED).reason, "AsExpected");
+    (world.set.is_given, world.set.ids) = (false, (1..=3).collect());
+    world.old.insert(1, false);
+    let plan = world.look();
+    assert_eq!(condition(&plan, DEGRADED).reason, "OldServerRunning");
+    assert_eq!(condition(&plan, READY).status, ConditionStatus::False);
+    world.take(&plan.step.unwrap());
+    assert_eq!(world.set.ids, BTreeSet::new());
+}
+
+#[test]
+fn a_stateful_set_that_was_never_given_is_neither_stopped_nor_fenced() {
+    let mut world = moved(&[1, 2, 3], Finish);
+    world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    world.set.ids = (1..=3).collect();
+    for (is_given, fenced) in [(false, 0), (true, 3)] {
+        (world.spec().record, world.set.is_given) = (None, is_given);
+        let plan = world.look();
+        assert_eq!(
+            (plan.step.is_some(), plan.migration.unwrap().moved.len()),
+            (is_given, fenced)
+        );
+    }
+}
+
+#[test]
+fn a_missing_fence_blocks_the_switch_and_not_the_way_back() {
+    let plan = planned(&moved(&[], Switch), unfenced);
+    assert_eq!(plan.step, None);
+    assert!(
+        condition(&plan, DEGRADED)
+            .message
+            .contains("add Unfenced to")
+    );
+    let mut stopped = moved(&[3], Switch);
+    *stopped.new.get_mut(&3).unwrap() = New::default();
+    assert!(matches!(
+        planned(&stopped, |o| o).step,
+        Some(Step::MoveVote { .. })
+    ));
+    assert_eq!(planned(&stopped, unfenced).step, None);
+    assert!(planned(&moved(&[3], Follow), unfenced).step.is_some());
+}
+
+#[test]
+fn a_finding_blocks_the_switch_unless_its_own_risk_is_accepted() {
+    for (risk, accepted, begins) in [
+        (Some(Risk::EphemeralStorage), Risk::EphemeralStorage, true),
+        (Some(Risk::EphemeralStorage), Risk::Unfenced, false),
+        (None, Risk::DifferentSettings, false),
+    ] {
+        let mut world = moved(&[], Switch);
+        world.spec().accepted = vec![accepted];
+        let plan = planned(&world, |mut observed| {
+            let text = "found".to_owned();
+            observed.old.findings.push(Blocker { text, risk });
+            observed
+        });
+        assert_eq!(plan.step.is_some(), begins, "{risk:?} {accepted:?}");
+    }
+}
+
+#[test]
+fn a_migration_without_a_leader_is_degraded_at_once_with_the_cause() {
+    let plan = planned(&moved(&[3], Switch), |mut observed| {
+        observed.old.pods.remove(&2);
+        observed.leaderless()
+    });
+    assert_eq!(condition(&plan, QUORUM_AVAILABLE).reason, "NoLeader");
+    let degraded = condition(&plan, DEGRADED);
+    assert_eq!(degraded.reason, "QuorumLost");
+    assert!(
+        degraded.message.contains("zookeeper-1 is not ready"),
+        "{degraded:?}"
+    );
+}
+
+#[test]
+fn old_servers_that_the_operator_cannot_reach_are_not_called_leaderless() {
+    let plan = planned(&moved(&[], Follow), |mut observed| {
+        observed
+            .old
+            .pods
+            .values_mut()
+            .for_each(|pod| pod.report = None);
+        observed.leaderless()
+    });
+    assert_eq!(
+        condition(&plan, QUORUM_AVAILABLE).status,
+        ConditionStatus::Unknown
+    );
+    assert_eq!(condition(&plan, DEGRADED).reason, "MembersUnreachable");
+}
+
+#[test]
+fn members_that_an_old_script_has_changed_are_reported() {
+    let why = "the old ensemble has the voters 1, 2, not 1, 2, 3";
+    let plan = planned(&moved(&[1, 2], Follow), |mut observed| {
+        let report = observed.voter_mut(1).report.as_mut().unwrap();
+        report.migration.as_mut().unwrap().problem = Some(why.to_owned());
+        observed
+    });
+    assert_eq!(plan.step, None);
+    assert!(condition(&plan, DEGRADED).message.contains(why));
+}
+
+#[test]
+fn a_second_server_with_a_members_id_is_reported_before_and_after_the_finish() {
+    let mut world = moved(&[1, 2, 3], Finish);
+    for _ in 0..2 {
+        let plan = planned(&world, |mut observed| {
+            observed.voter_mut(2).report.as_mut().unwrap().duplicate_id = Some(1);
+            observed
+        });
+        assert_eq!(condition(&plan, DEGRADED).reason, "DuplicateServerId");
+        world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    }
+}

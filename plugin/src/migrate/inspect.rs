@@ -1,0 +1,155 @@
+//! Reads the objects of an old installation, and asks one of its servers for its settings.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Service};
+use kube::api::{Api, ListParams};
+use kube::{Resource, ResourceExt as _};
+use quorate_preflight::{Installation, Location, config_map_names};
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+use super::SETS;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::forward;
+
+const CONF_WITHIN: Duration = Duration::from_secs(10);
+const CONF_LEN_MAX: u64 = 16 << 10;
+const CLIENT_PORT: u16 = 2181;
+
+/// The input of a plan.
+#[derive(Default)]
+pub(super) struct Inspection {
+    pub(super) installation: Installation,
+    /// The Services that select the old pods.
+    pub(super) services: Vec<String>,
+    /// The data volume of the first pod. It may have grown beyond its template.
+    pub(super) claim: Option<PersistentVolumeClaim>,
+    /// Why `conf` was not answered.
+    pub(super) conf_failure: Option<String>,
+}
+
+pub(super) fn client_port(installation: &Installation) -> u16 {
+    let settings = installation.settings();
+    settings
+        .get("clientPort")
+        .and_then(|port| port.parse().ok())
+        .unwrap_or(CLIENT_PORT)
+}
+
+async fn get<K>(cluster: &Cluster, resource: &'static str, name: &str) -> Result<Option<K>, Failure>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let found = api.get_opt(name).await;
+    found.map_err(|error| cluster.asked("get", resource).failed(&error))
+}
+
+async fn list<K>(cluster: &Cluster, resource: &'static str) -> Result<Vec<K>, Failure>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let found = api.list(&ListParams::default()).await;
+    Ok(found
+        .map_err(|error| cluster.asked("list", resource).failed(&error))?
+        .items)
+}
+
+async fn conf(cluster: &Cluster, pod: &str, port: u16) -> Result<String, String> {
+    let exchange = async {
+        let connection = forward::connect(&cluster.client, &cluster.namespace, pod, port).await;
+        let mut connection = connection.map_err(|failure| failure.to_string())?;
+        let (stream, mut answer) = (&mut connection.stream, Vec::new());
+        stream
+            .write_all(b"conf\n")
+            .await
+            .map_err(|error| error.to_string())?;
+        stream
+            .take(CONF_LEN_MAX)
+            .read_to_end(&mut answer)
+            .await
+            .map_err(|error| error.to_string())?;
+        let answer = String::from_utf8_lossy(&answer).into_owned();
+        match answer.contains("tickTime=") {
+            true => Ok(answer),
+            false => Err(format!("{pod} does not allow it, or is not serving")),
+        }
+    };
+    timeout(CONF_WITHIN, exchange)
+        .await
+        .unwrap_or_else(|_| Err(format!("{pod} did not answer in time")))
+}
+
+pub(super) async fn inspect(cluster: &Cluster, name: &str) -> Result<Inspection, Failure> {
+    let set: StatefulSet = get(cluster, SETS, name).await?.ok_or_else(|| {
+        let namespace = &cluster.namespace;
+        Failure::Migration(format!(
+            "there is no StatefulSet {name:?} in namespace {namespace:?}; see kubectl get statefulsets -n {namespace}"
+        ))
+    })?;
+    let mut config_maps: Vec<ConfigMap> = Vec::new();
+    for name in config_map_names(&set) {
+        config_maps.extend(get(cluster, "configmaps", &name).await?);
+    }
+    let labels = set
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.template.metadata.as_ref()?.labels.clone());
+    let labels = labels.unwrap_or_default();
+    let mut services: Vec<Service> = list(cluster, "services").await?;
+    services.retain(|service| {
+        let selector = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.selector.as_ref());
+        let selects = |selector: &std::collections::BTreeMap<String, String>| {
+            !selector.is_empty()
+                && selector
+                    .iter()
+                    .all(|(key, value)| labels.get(key) == Some(value))
+        };
+        selector.is_some_and(selects)
+            || service
+                .annotations()
+                .contains_key(quorate_crd::MIGRATE_TO_ANNOTATION)
+    });
+    let mut installation = Installation {
+        set,
+        config_maps,
+        policies: list(cluster, "networkpolicies.networking.k8s.io").await?,
+        conf: None,
+    };
+    let answer = conf(cluster, &format!("{name}-0"), client_port(&installation)).await;
+    let conf_failure = answer.as_ref().err().cloned();
+    installation.conf = answer.ok();
+    let claim = match installation.data(&installation.settings()) {
+        Location::Claim { template, .. } => {
+            get(
+                cluster,
+                "persistentvolumeclaims",
+                &format!("{template}-{name}-0"),
+            )
+            .await?
+        }
+        Location::Ephemeral | Location::Unknown => None,
+    };
+    Ok(Inspection {
+        installation,
+        services: services.iter().map(Service::name_any).collect(),
+        claim,
+        conf_failure,
+    })
+}
