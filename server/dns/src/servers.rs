@@ -133,7 +133,8 @@ async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
     Err(why)
 }
 
-#[cfg(all(test, not(target_vendor = "apple")))]
+#[cfg(test)]
+#[cfg(not(target_vendor = "apple"))]
 mod tests {
     use std::net::Ipv4Addr;
 
