@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use tokio::runtime::{self, Runtime};
@@ -92,14 +92,17 @@ fn open_session(runtime: &Runtime, service: SocketAddr) -> Result<Client> {
 
 async fn work(client: &Client, number: usize, shared: &Shared) -> Result<()> {
     let mut round = 0;
+    let mut answered = Instant::now();
     while !shared.stop.load(Ordering::Relaxed) {
         tokio::time::sleep(PAUSE).await;
-        if let Err(error) = look(client, number, &mut round, shared).await {
-            let is_alive = client.state().is_alive();
-            ensure!(
-                is_alive,
-                "client {number} of the lock lost its session: {error}"
-            );
+        match look(client, number, &mut round, shared).await {
+            Ok(()) => answered = Instant::now(),
+            Err(error) => ensure!(
+                client.state().is_alive(),
+                "client {number} of the lock lost its session at {}, {:.1?} after its last answer: {error}",
+                jiff::Timestamp::now(),
+                answered.elapsed()
+            ),
         }
     }
     Ok(())

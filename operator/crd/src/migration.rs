@@ -60,6 +60,8 @@ pub enum Risk {
     EphemeralStorage,
     /// The new servers lack settings of the old ones.
     DifferentSettings,
+    /// A Service for clients also routes to pods that are not ready.
+    UnreadyEndpoints,
 }
 
 impl Risk {

@@ -1,4 +1,4 @@
-//! Inspects a ZooKeeper installation in a StatefulSet before a migration: its settings, storage, owner and network
+//! Inspects a ZooKeeper installation in a StatefulSet before a migration: its settings, storage, owner, Services and network
 //! policies. `kubectl quorate migrate plan` prints the results, and the operator blocks the switch by them.
 //!
 //! This crate does no IO. It reads no Secrets, and reports only the values of a fixed list of settings, because the
@@ -6,6 +6,7 @@
 
 mod network;
 mod owner;
+mod services;
 mod settings;
 mod sources;
 mod storage;
@@ -15,17 +16,21 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Container, PodSpec};
+use k8s_openapi::api::core::v1::{ConfigMap, Container, PodSpec, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::ResourceExt;
 use quorate_crd::Risk;
 
 pub use self::owner::Owner;
+pub use self::services::{selects, services_of, with_labels_of};
 pub use self::settings::Settings;
 pub use self::storage::Location;
 
 /// The port on which a leader accepts its followers.
 const QUORUM_PORT: i32 = 2888;
+
+/// The ports between servers.
+const PEER_PORTS: [i32; 2] = [QUORUM_PORT, 3888];
 
 /// The most ConfigMaps of a pod that are read.
 const CONFIG_MAPS_MAX: usize = 8;
@@ -39,6 +44,8 @@ pub struct Installation {
     pub config_maps: Vec<ConfigMap>,
     /// All NetworkPolicies of the namespace.
     pub policies: Vec<NetworkPolicy>,
+    /// The Services that [`services_of`] finds.
+    pub services: Vec<Service>,
     /// A server's answer to `conf`.
     pub conf: Option<String>,
 }
@@ -136,6 +143,7 @@ impl Installation {
         for text in settings.differences(target.config) {
             add(text, Some(Risk::DifferentSettings));
         }
+        blockers.extend(self.unready_endpoints());
         blockers
     }
 }

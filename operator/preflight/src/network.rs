@@ -13,9 +13,7 @@ use kube::core::{Selector, SelectorExt};
 use quorate_crd::ENSEMBLE_LABEL;
 use serde_json::{Value, json};
 
-use crate::Installation;
-
-const PEER_PORTS: [i32; 2] = [2888, 3888];
+use crate::{Installation, PEER_PORTS};
 
 /// The label with a namespace's name.
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";

@@ -261,3 +261,27 @@ fn owners_are_retired_before_the_volumes() {
         assert!(command.starts_with(beginning), "{command}");
     }
 }
+
+#[test]
+fn a_client_service_with_unready_pods_blocks_the_switch() {
+    let mut old = with_variables(&[]);
+    let pod = from_value(json!({"metadata": {"labels": {"app": "zk", "mounted": "yes"}}})).unwrap();
+    let services = [
+        ("clients", "mounted", "yes", "10.0.0.1", 2181, true),
+        ("ready-only", "app", "zk", "10.0.0.2", 2181, false),
+        ("headless", "app", "zk", "None", 2181, true),
+        ("peers", "app", "zk", "10.0.0.3", 2888, true),
+        ("of-others", "app", "solr", "10.0.0.4", 2181, true),
+    ]
+    .map(|(name, key, value, ip, port, unready)| {
+        let spec = json!({
+            "selector": {key: value}, "clusterIP": ip, "ports": [{"port": port}], "publishNotReadyAddresses": unready,
+        });
+        from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap()
+    });
+    old.services = services_of(&old.set, &[pod], &services);
+    let found = blockers(&old, &old.settings().carried());
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!(found[0].risk, Some(Risk::UnreadyEndpoints));
+    assert!(found[0].text.contains("patch service clients -n shop"));
+}

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
 use kube::api::{Api, ListParams};
 use kube::{Resource, ResourceExt as _};
-use quorate_preflight::{Installation, Location, config_map_names};
+use quorate_crd::MIGRATE_TO_ANNOTATION;
+use quorate_preflight::{Installation, Location, config_map_names, services_of};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -26,7 +27,7 @@ const CLIENT_PORT: u16 = 2181;
 #[derive(Default)]
 pub(super) struct Inspection {
     pub(super) installation: Installation,
-    /// The Services that select the old pods.
+    /// The Services that select the old pods, or did before the switch.
     pub(super) services: Vec<String>,
     /// The data volume of the first pod. It may have grown beyond its template.
     pub(super) claim: Option<PersistentVolumeClaim>,
@@ -104,31 +105,23 @@ pub(super) async fn inspect(cluster: &Cluster, name: &str) -> Result<Inspection,
     for name in config_map_names(&set) {
         config_maps.extend(get(cluster, "configmaps", &name).await?);
     }
-    let labels = set
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.template.metadata.as_ref()?.labels.clone());
-    let labels = labels.unwrap_or_default();
-    let mut services: Vec<Service> = list(cluster, "services").await?;
-    services.retain(|service| {
-        let selector = service
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.selector.as_ref());
-        let selects = |selector: &std::collections::BTreeMap<String, String>| {
-            !selector.is_empty()
-                && selector
-                    .iter()
-                    .all(|(key, value)| labels.get(key) == Some(value))
-        };
-        selector.is_some_and(selects)
-            || service
-                .annotations()
-                .contains_key(quorate_crd::MIGRATE_TO_ANNOTATION)
-    });
+    let pod: Option<Pod> = get(cluster, "pods", &format!("{name}-0")).await?;
+    let all: Vec<Service> = list(cluster, "services").await?;
+    let services = services_of(&set, pod.as_slice(), &all);
+    // A Service that selects the new pods by now names the same ensemble as the StatefulSet.
+    let ensemble = set.annotations().get(MIGRATE_TO_ANNOTATION);
+    let is_taken_over = |service: &Service| {
+        let taken_by = service.annotations().get(MIGRATE_TO_ANNOTATION);
+        taken_by.is_some() && taken_by == ensemble
+    };
+    let names = all
+        .iter()
+        .filter(|service| services.contains(service) || is_taken_over(service));
+    let names = names.map(Service::name_any).collect();
     let mut installation = Installation {
         set,
         config_maps,
+        services,
         policies: list(cluster, "networkpolicies.networking.k8s.io").await?,
         conf: None,
     };
@@ -148,7 +141,7 @@ pub(super) async fn inspect(cluster: &Cluster, name: &str) -> Result<Inspection,
     };
     Ok(Inspection {
         installation,
-        services: services.iter().map(Service::name_any).collect(),
+        services: names,
         claim,
         conf_failure,
     })

@@ -152,7 +152,7 @@ fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<S
     lines.extend(
         blockers.filter_map(|blocker| match (is_live, blocker.risk) {
             (true, _) => Some(format!("Blocker: {blocker}.")),
-            (false, Some(Risk::EphemeralStorage)) => None,
+            (false, Some(Risk::EphemeralStorage | Risk::UnreadyEndpoints)) => None,
             (false, _) => Some(format!("Note: {}.", blocker.text)),
         }),
     );

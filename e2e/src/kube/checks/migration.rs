@@ -300,6 +300,17 @@ fn follow_with_tls(
     for lacking in [&old_pods, &format!("name {}.", origin.service())] {
         ensure!(blockers.contains(lacking), "no {lacking:?} in {blockers}");
     }
+    let remedy = format!("kubectl patch service {}", origin.service());
+    ensure!(blockers.contains(&remedy), "no {remedy:?} in {blockers}");
+    let ready_only = r#"--patch={"spec":{"publishNotReadyAddresses":false}}"#;
+    kubectl.run(&[
+        "patch",
+        "service",
+        origin.service(),
+        ready_only,
+        "--namespace",
+        namespace,
+    ])?;
     names.push(old_pods);
     names.extend(stackable::service_names(kubectl, namespace)?);
     kubectl.apply(namespace, &stackable::secret(authority, SECRET, names)?)?;

@@ -12,12 +12,14 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use quorate_crd::{ENSEMBLE_LABEL, MIGRATE_TO_ANNOTATION, Risk};
-use quorate_preflight::{Blocker, Installation, Target, config_map_names};
+use quorate_preflight::{
+    Blocker, Installation, Target, config_map_names, services_of, with_labels_of,
+};
 
 use super::fence;
 use crate::ensemble::build::voter_pod_labels;
 use crate::ensemble::error::{Called, ReconcileError};
-use crate::ensemble::observe::old_services::{OldService, old_services, with_labels_of};
+use crate::ensemble::observe::old_services::{OldService, old_services};
 use crate::ensemble::observe::pods::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
@@ -95,7 +97,8 @@ pub(super) async fn observe<M: Members>(
         found.as_ref().is_some_and(|set| set.is_given) || is_migrating || !spec.moved().is_empty();
     let findings = match &set {
         Some(set) if is_migrating && spec.moved().is_empty() => {
-            inspect(client, ensemble, set, &pods).await?
+            let services = services_of(set, &objects, &services);
+            inspect(client, ensemble, set, &pods, services).await?
         }
         Some(_) | None => Vec::new(),
     };
@@ -121,6 +124,7 @@ async fn inspect(
     ensemble: &ValidatedEnsemble,
     set: &StatefulSet,
     pods: &BTreeMap<u8, OldPod>,
+    services: Vec<Service>,
 ) -> Result<Vec<Blocker>, ReconcileError> {
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &ensemble.namespace);
     let names = config_map_names(set);
@@ -130,6 +134,7 @@ async fn inspect(
     let policies = policies.list(&ListParams::default()).await;
     let installation = Installation {
         set: set.clone(),
+        services,
         config_maps: maps.into_iter().flatten().collect(),
         policies: policies
             .called("list the NetworkPolicies of the namespace")?

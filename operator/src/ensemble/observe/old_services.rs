@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec, Service, ServicePort};
+use k8s_openapi::api::core::v1::{PodTemplateSpec, Service, ServicePort};
 use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 use quorate_crd::{ClientTlsMode, MIGRATE_TO_ANNOTATION};
+use quorate_preflight::selects;
 
 use crate::ensemble::build::{client_ports, voter_labels};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -14,12 +15,6 @@ use crate::ensemble::validate::migration::MigrationSpec;
 
 /// Ports for clients with TLS: Apache's, Stackable's, Bitnami's.
 const SECURE_PORTS: [i32; 3] = [2281, 2282, 3181];
-
-/// Labels by which Kubernetes tells the pods of a StatefulSet apart.
-const LABELS_OF_ONE_POD: [&str; 2] = [
-    "statefulset.kubernetes.io/pod-name",
-    "apps.kubernetes.io/pod-index",
-];
 
 /// A Service of the old ensemble.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -99,18 +94,6 @@ fn selects_new_pods(selector: &Labels, ensemble: &ValidatedEnsemble) -> bool {
         .all(|(key, value)| selector.get(key) == Some(value))
 }
 
-/// The template with the labels that its pods got later. Stackable's Service for clients selects by such a label.
-pub(super) fn with_labels_of(template: &PodTemplateSpec, pods: &[Pod]) -> PodTemplateSpec {
-    let added = pods.iter().flat_map(|pod| pod.labels().clone());
-    let added = added.filter(|(key, _)| !LABELS_OF_ONE_POD.contains(&key.as_str()));
-    let mut template = template.clone();
-    let metadata = template.metadata.get_or_insert_default();
-    let mut labels: Labels = added.collect();
-    labels.extend(metadata.labels.take().unwrap_or_default());
-    metadata.labels = Some(labels);
-    template
-}
-
 /// The Services that select pods of this template, and those that did.
 pub(in crate::ensemble) fn old_services(
     ensemble: &ValidatedEnsemble,
@@ -157,15 +140,6 @@ fn old_service(
         is_ipv6: family.is_some_and(|family| family == "IPv6"),
         publishes_unready: of_service.publish_not_ready_addresses == Some(true),
         has_slice: slice.is_some(),
-    })
-}
-
-fn selects(service: &Service, template: &PodTemplateSpec) -> bool {
-    let selector = service.spec.as_ref().and_then(|s| s.selector.as_ref());
-    let labels = template.metadata.as_ref().and_then(|m| m.labels.as_ref());
-    selector.zip(labels).is_some_and(|(selector, labels)| {
-        let is_there = |(key, value)| labels.get(key) == Some(value);
-        !selector.is_empty() && selector.iter().all(is_there)
     })
 }
 
@@ -219,6 +193,7 @@ fn endpoint_port(port: &ServicePort, number: i32) -> EndpointPort {
 
 #[cfg(test)]
 mod tests {
+    use quorate_preflight::with_labels_of;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -226,13 +201,13 @@ mod tests {
     #[test]
     fn a_service_may_select_by_a_label_that_only_the_pods_have() {
         let template = from_value(json!({"metadata": {"labels": {"app": "zk"}}})).unwrap();
-        let labels = json!({"mounted": "yes", LABELS_OF_ONE_POD[0]: "zk-0"});
+        let labels = json!({"mounted": "yes", "statefulset.kubernetes.io/pod-name": "zk-0"});
         let pods = [from_value(json!({"metadata": {"labels": labels}})).unwrap()];
         let template = with_labels_of(&template, &pods);
         for (selector, expected) in [
             (json!({"app": "zk", "mounted": "yes"}), true),
             (json!({"mounted": "no"}), false),
-            (json!({LABELS_OF_ONE_POD[0]: "zk-0"}), false),
+            (json!({"statefulset.kubernetes.io/pod-name": "zk-0"}), false),
         ] {
             let service = from_value(json!({"spec": {"selector": selector}})).unwrap();
             assert_eq!(selects(&service, &template), expected, "{selector}");
