@@ -100,6 +100,11 @@ planner runs="100000":
 
 alias walks := planner
 
+# Run the model of backups with SEEDS seeds, and measure their cost over DAYS simulated days.
+backup-model seeds="2000" days="400":
+    QUORATE_BACKUP_SEEDS={{ seeds }} QUORATE_BACKUP_DAYS={{ days }} {{ nextest }} --lib --success-output final \
+        -E 'package(quorate-backup) & test(/^tests::(model|days)::/)'
+
 # Replay one seed of the simulator with its trace: just replay 8731 --servers 3
 replay seed *args:
     cargo build --profile sim -p zk-sim
@@ -259,7 +264,9 @@ _short-simulation:
 test-full: _tests unit monitoring docs check binaries _interop-beside-simulations e2e cross release-test
 
 [parallel]
-_interop-beside-simulations: interop (_when-idle "sim planner")
+_interop-beside-simulations: interop (_when-idle "_simulations")
+
+_simulations: sim planner backup-model
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
 _when-idle job:

@@ -74,8 +74,8 @@ spec:
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?-quorate-backup$')
                   encryptionKeySecretName:
                     description: |-
-                      A Secret with the key that encrypts the backup, as `age-keygen` writes it, in its field `key.txt`. Its name
-                      must end in `-quorate-backup`. Without it the backup is not encrypted.
+                      A Secret with the key that encrypts the backup, as `age-keygen` writes it, in its field `key.txt`. During a
+                      rotation it has several. Its name must end in `-quorate-backup`. Without it the backup is not encrypted.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -88,6 +88,15 @@ spec:
                     maxLength: 5
                     minLength: 2
                     pattern: ^[1-9][0-9]{0,3}[dh]$
+                    type: string
+                  region:
+                    description: |-
+                      The region of an S3 bucket, e.g. `eu-west-1`. Set it for a bucket outside of the cluster's region if the pods use a
+                      service account: EKS overrides `AWS_REGION` of the Secret.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[A-Za-z0-9-]+$
                     type: string
                   serviceAccountName:
                     description: |-
@@ -102,8 +111,8 @@ spec:
                   snapshotEvery:
                     default: 24h
                     description: >-
-                      How often a snapshot is uploaded, in days, hours or minutes. All writes in
-                      between are uploaded continuously.
+                      How often a snapshot is uploaded if there were writes, in days, hours or
+                      minutes. All writes in between are uploaded continuously.
                     maxLength: 5
                     minLength: 2
                     pattern: ^[1-9][0-9]{0,3}[dhm]$
@@ -198,6 +207,13 @@ spec:
                         required:
                         - claimName
                         type: object
+                      region:
+                        description: The region of an S3 bucket, as in `backup`.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[A-Za-z0-9-]+$
+                        type: string
                       serviceAccountName:
                         description: |-
                           A service account with an identity of the cloud, instead of credentials. Its name must end in
@@ -439,6 +455,7 @@ spec:
                       - Unfenced
                       - EphemeralStorage
                       - DifferentSettings
+                      - UnreadyEndpoints
                       type: string
                     maxItems: 8
                     type: array

@@ -48,7 +48,7 @@ pub enum Command {
     Recover(Recover),
     /// Move the votes of a running ZooKeeper ensemble to this one, or back
     Migrate(Migrate),
-    /// Upload the last writes to the backup, and show how far it is
+    /// Upload the last writes to the backup and show how far it is, or show the history of a subtree
     Backup(Backup),
     /// Bring a subtree back from the backup, while the ensemble runs
     Restore(Restore),
@@ -169,8 +169,19 @@ impl Migrate {
 /// `backup`.
 #[derive(Debug, Args)]
 pub struct Backup {
-    /// Name of the ensemble
+    /// Name of the ensemble; or the word history
     pub name: String,
+    /// After the word history: name of the ensemble
+    #[arg(value_name = "ENSEMBLE", requires = "path")]
+    pub history_of: Option<String>,
+    /// With history: print when this node or its subtree was changed, and by which session
+    pub path: Option<String>,
+    /// With history: leave out changes before this time, such as "2 hours ago"
+    #[arg(long, value_name = "TIME", requires = "path", value_parser = quorate_cli::time::parse)]
+    pub since: Option<Timestamp>,
+    /// With history: print at most so many of the newest changes [default: 100]
+    #[arg(long, requires = "path", value_parser = clap::value_parser!(u32).range(1..=5_000))]
+    pub limit: Option<u32>,
 }
 
 /// `restore`.
@@ -180,17 +191,21 @@ pub struct Restore {
     pub name: String,
     /// The top node of the subtree, such as /orders
     pub path: String,
-    /// Restore it as of this time, such as 2026-07-01T12:00:00Z
+    /// Restore it as of this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
     #[arg(
         long,
         value_name = "TIME",
-        required_unless_present = "zxid",
+        value_parser = quorate_cli::time::parse,
+        required_unless_present_any = ["zxid", "before_delete"],
         conflicts_with = "zxid"
     )]
     pub at: Option<Timestamp>,
     /// Restore it as of this transaction
     #[arg(long)]
     pub zxid: Option<String>,
+    /// Restore it as it was just before it was last deleted
+    #[arg(long, conflicts_with_all = ["at", "zxid"])]
+    pub before_delete: bool,
     /// Only show what would be added, changed and removed
     #[arg(long, conflicts_with = "yes")]
     pub dry_run: bool,

@@ -1,4 +1,5 @@
 //! `kubectl quorate backup`: has the last writes of an ensemble uploaded, and shows how far its backup is.
+//! `kubectl quorate backup history` shows the changes of a subtree.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -6,6 +7,7 @@ use quorate_admin::BackupPage;
 use quorate_crd::{Backup as Wanted, ZkEnsemble};
 
 use crate::admin;
+use crate::agent::Agent;
 use crate::arguments::Backup;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -16,6 +18,9 @@ use crate::text::{clean, pad};
 /// # Errors
 /// When the ensemble has no backup, its agent does not answer, or the upload fails.
 pub async fn run(cluster: &Cluster, asked: &Backup) -> Result<u8, Failure> {
+    if let (Some(name), Some(path)) = (&asked.history_of, &asked.path) {
+        return history(cluster, asked, name, path).await;
+    }
     let object: ZkEnsemble = cluster.ensemble(&asked.name).await?;
     let namespace = object.namespace().unwrap_or_default();
     let Some(wanted) = &object.spec.backup else {
@@ -33,6 +38,21 @@ pub async fn run(cluster: &Cluster, asked: &Backup) -> Result<u8, Failure> {
         });
     }
     anstream::print!("{}", text(&asked.name, wanted, &report));
+    Ok(0)
+}
+
+async fn history(cluster: &Cluster, asked: &Backup, name: &str, path: &str) -> Result<u8, Failure> {
+    if asked.name != "history" {
+        let usage =
+            "write kubectl quorate backup NAME, or kubectl quorate backup history NAME PATH";
+        return Err(Failure::Command(usage.to_owned()));
+    }
+    let agent = Agent::up_to_date(cluster, name).await?;
+    let mut command = agent.command(&["backup", "history"], &["--key-file"]);
+    command.extend(asked.since.map(|since| format!("--since={since}")));
+    command.extend(asked.limit.map(|limit| format!("--limit={limit}")));
+    command.extend(["--".to_owned(), path.to_owned()]);
+    agent.show(cluster, &command).await?;
     Ok(0)
 }
 
@@ -60,9 +80,11 @@ fn text(name: &str, wanted: &Wanted, report: &BackupPage) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
     use serde_json::json;
 
     use super::*;
+    use crate::arguments::{Arguments, Command};
     use crate::made_up_api;
     use crate::view::made_up;
 
@@ -89,8 +111,12 @@ all writes of orders are in the backup
     async fn an_ensemble_without_a_backup_says_how_to_have_one() {
         let object = json!(made_up::healthy().looked().object);
         let cluster = made_up_api::cluster(move |_, _| Ok(object.clone()));
-        let name = "orders".to_owned();
-        let text = run(&cluster, &Backup { name }).await.unwrap_err();
-        assert!(text.to_string().contains("spec.backup"), "{text}");
+        for words in ["quorate backup orders", "quorate backup history orders /a"] {
+            let Command::Backup(asked) = Arguments::parse_from(words.split(' ')).command else {
+                panic!("{words} is another command");
+            };
+            let text = run(&cluster, &asked).await.unwrap_err();
+            assert!(text.to_string().contains("spec.backup"), "{text}");
+        }
     }
 }

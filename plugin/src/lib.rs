@@ -9,6 +9,7 @@
 
 pub mod admin;
 pub mod advice;
+mod agent;
 pub mod arguments;
 pub mod backup;
 pub mod cluster;

@@ -1,21 +1,10 @@
 //! `kubectl quorate restore`: brings a subtree back from the backup.
-//!
-//! The work is done by `quorate restore --path` in the pod of the backup, so credentials and data stay in the cluster.
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt as _;
-
+use crate::agent::Agent;
 use crate::arguments::Restore;
 use crate::cluster::Cluster;
+use crate::confirm;
 use crate::failure::Failure;
-use crate::text::clean;
-use crate::{admin, confirm, exec};
-
-/// The container with the backup agent.
-const CONTAINER: &str = "backup";
-
-/// The program in the image of the servers.
-const PROGRAM: &str = "/quorate";
 
 /// The options of the agent that a restore needs, too.
 const SHARED_OPTIONS: [&str; 3] = ["--data-dir", "--admin", "--key-file"];
@@ -25,66 +14,30 @@ const SHARED_OPTIONS: [&str; 3] = ["--data-dir", "--admin", "--key-file"];
 /// # Errors
 /// When the ensemble has no backup, the person did not agree, or the restore fails.
 pub async fn run(cluster: &Cluster, asked: &Restore) -> Result<u8, Failure> {
-    let (name, namespace) = (&asked.name, &cluster.namespace);
-    if cluster.ensemble(name).await?.spec.backup.is_none() {
-        let (name, namespace) = (name.clone(), namespace.clone());
-        return Err(Failure::NoBackup { name, namespace });
-    }
-    let pod = format!("{name}-backup-0");
-    let pods = cluster.pods(namespace, name).await?;
-    let found = pods.iter().find(|found| found.name_any() == pod);
-    let mut command = found.and_then(|pod| command(pod, asked)).ok_or_else(|| {
-        Failure::Command(format!("there is no pod {pod} with a backup agent; see kubectl quorate status {name} -n {namespace}"))
-    })?;
-    // The wanted time may be a few seconds ago. And with the present in the backup, the restore can be undone.
-    let report = admin::backup(cluster, namespace, &pod).await?;
-    if let Some(error) = &report.error {
-        anstream::eprintln!(
-            "warning: the last writes are not in the backup: {}",
-            clean(error)
-        );
-    }
+    let agent = Agent::up_to_date(cluster, &asked.name).await?;
+    let mut command = command(&agent, asked);
     if !asked.yes {
-        show(&exec::run(cluster, &pod, CONTAINER, &command).await?);
+        agent.show(cluster, &command).await?;
         if asked.dry_run {
             return Ok(0);
         }
-        if !confirm::agrees(name)? {
+        if !confirm::agrees(&asked.name)? {
             return Err(Failure::Declined);
         }
     }
     command.push("--yes".to_owned());
-    show(&exec::run(cluster, &pod, CONTAINER, &command).await?);
+    agent.show(cluster, &command).await?;
     Ok(0)
 }
 
-fn show(output: &str) {
-    for line in output.lines() {
-        anstream::println!("{}", clean(line));
-    }
-}
-
-/// The command for the preview, with the backup and the server that the agent in this pod has.
-fn command(pod: &Pod, asked: &Restore) -> Option<Vec<String>> {
-    let agent = pod
-        .spec
-        .as_ref()?
-        .containers
-        .iter()
-        .find(|c| c.name == CONTAINER)?;
-    let [_backup, _run, url, options @ ..] = agent.args.as_deref()? else {
-        return None;
-    };
-    let mut command = vec![PROGRAM.to_owned(), "restore".to_owned(), url.clone()];
-    let is_shared = |pair: &&[String]| {
-        pair.first()
-            .is_some_and(|name| SHARED_OPTIONS.contains(&name.as_str()))
-    };
-    command.extend(options.windows(2).filter(is_shared).flatten().cloned());
+/// The command for the preview.
+fn command(agent: &Agent, asked: &Restore) -> Vec<String> {
+    let mut command = agent.command(&["restore"], &SHARED_OPTIONS);
     command.push(format!("--path={}", asked.path));
     command.extend(asked.at.map(|at| format!("--at={at}")));
     command.extend(asked.zxid.as_ref().map(|zxid| format!("--zxid={zxid}")));
-    Some(command)
+    command.extend((asked.before_delete).then(|| format!("--before-delete={}", asked.path)));
+    command
 }
 
 #[cfg(test)]
@@ -106,13 +59,14 @@ mod tests {
             path: "/a --yes".into(),
             at: None,
             zxid: Some("0x5".into()),
+            before_delete: false,
             dry_run: false,
             yes: false,
         };
         assert_eq!(
-            command(&pod, &asked).unwrap().join("|"),
+            command(&Agent::of(&pod).unwrap(), &asked).join("|"),
             "/quorate|restore|s3://b/o|--data-dir|/d|--admin|http://a|--key-file|/k|--path=/a --yes|--zxid=0x5"
         );
-        assert_eq!(command(&Pod::default(), &asked), None);
+        assert!(Agent::of(&Default::default()).is_none());
     }
 }

@@ -24,6 +24,18 @@ pub const MINIO: Package = Package {
     spec: "minio-server=2025.01.20.14.49.07",
 };
 
+/// MinIO's client. Midnight Commander has the same name, so the `PATH` is no help.
+pub const MINIO_CLIENT: Package = Package {
+    program: "mc",
+    spec: "minio-client=2025.08.13.08.35.41",
+};
+
+/// Node.js, with npm beside it.
+pub const NODE: Package = Package {
+    program: "node",
+    spec: "nodejs=20",
+};
+
 /// A link checker.
 pub const LYCHEE: Package = Package {
     program: "lychee",
@@ -70,7 +82,10 @@ impl Package {
     }
 
     /// Returns the program of this exact version, and installs it into the cache first if needed.
-    pub(super) fn install(self) -> Result<PathBuf> {
+    ///
+    /// # Errors
+    /// When the installation fails.
+    pub fn install(self) -> Result<PathBuf> {
         let _lock = cache::lock("conda")?;
         if let Some(program) = self.installed() {
             return Ok(program);

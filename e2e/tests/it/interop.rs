@@ -2,6 +2,7 @@
 
 mod admin;
 mod audit;
+mod backups;
 mod cli;
 mod clients;
 mod files;

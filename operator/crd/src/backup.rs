@@ -30,6 +30,12 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<BackupVolume>,
 
+    /// The region of an S3 bucket, e.g. `eu-west-1`. Set it for a bucket outside of the cluster's region if the pods use a
+    /// service account: EKS overrides `AWS_REGION` of the Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9-]+$"))]
+    pub region: Option<String>,
+
     /// A Secret whose keys become environment variables, e.g. `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Its
     /// name must end in `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,8 +48,8 @@ pub struct Backup {
     #[schemars(schema_with = "name_schema")]
     pub service_account_name: Option<String>,
 
-    /// A Secret with the key that encrypts the backup, as `age-keygen` writes it, in its field `key.txt`. Its name
-    /// must end in `-quorate-backup`. Without it the backup is not encrypted.
+    /// A Secret with the key that encrypts the backup, as `age-keygen` writes it, in its field `key.txt`. During a
+    /// rotation it has several. Its name must end in `-quorate-backup`. Without it the backup is not encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "name_schema")]
     pub encryption_key_secret_name: Option<String>,
@@ -53,7 +59,7 @@ pub struct Backup {
     #[schemars(length(min = 2, max = 5), regex(pattern = "^[1-9][0-9]{0,3}[dh]$"))]
     pub keep_for: String,
 
-    /// How often a snapshot is uploaded, in days, hours or minutes. All writes in between are uploaded continuously.
+    /// How often a snapshot is uploaded if there were writes, in days, hours or minutes. All writes in between are uploaded continuously.
     #[serde(default = "a_day")]
     #[schemars(length(min = 2, max = 5), regex(pattern = "^[1-9][0-9]{0,3}[dhm]$"))]
     pub snapshot_every: String,

@@ -63,6 +63,11 @@ pub struct FromBackup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_volume: Option<BackupVolume>,
 
+    /// The region of an S3 bucket, as in `backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9-]+$"))]
+    pub region: Option<String>,
+
     /// A Secret whose keys become environment variables, as in `backup`. Its name must end in `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "name_schema")]

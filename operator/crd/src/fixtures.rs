@@ -93,6 +93,7 @@ pub fn backup() -> Backup {
         url: Some("s3://backups/demo".to_owned()),
         volume: None,
         credentials_secret_name: Some("demo-quorate-backup".to_owned()),
+        region: None,
         service_account_name: None,
         encryption_key_secret_name: None,
         keep_for: "14d".to_owned(),

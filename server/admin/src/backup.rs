@@ -14,13 +14,13 @@ pub struct BackupPage {
     pub url: String,
     /// The last transaction in it.
     pub archived_zxid: Option<String>,
-    /// When nothing was missing in it last.
+    /// The recovery point. `None` until this process has brought the backup up to date.
     pub archived_at: Option<Timestamp>,
-    /// Seconds since then: so much would be lost.
+    /// The age of the recovery point.
     pub behind_seconds: u64,
     /// The last transaction in the newest snapshot.
     pub snapshot_zxid: Option<String>,
-    /// When the server wrote that snapshot.
+    /// When that snapshot was made.
     pub snapshot_at: Option<Timestamp>,
     /// Up to where the backup was last read back and found right.
     pub proven_zxid: Option<String>,

@@ -1,405 +1,421 @@
-//! Keeps a backup up to date: one pass after the other.
+//! The agent's side of a backup: each pass uploads what the server has committed since the last.
 
+mod audit;
+mod ownership;
+
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
-use tokio::time::Instant;
+use jiff::Timestamp;
+use tokio::task::spawn_blocking;
 use tracing::{info, warn};
-use zk_storage::inspect::{snapshots, version_dir, zxid_in_name};
 use zk_wire::Zxid;
 
-use crate::agent::{Claim, Place};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, End};
 use crate::error::BackupError;
-use crate::keys::{Keys, SUFFIX};
-use crate::manifest::{Chain, FILES, FORMAT, MARKS, Mark, Piece, Proof};
-use crate::prove::prove;
-use crate::retention::expired;
+use crate::format::{Checkpoint, Entry, History, Place, Snapshot, Start, Writer};
+use crate::journal::Journal;
+use crate::keys::Keys;
+use crate::server_dir::{Batch, ServerDir, State, Tail};
 use crate::store::Store;
-use crate::tail::{self, Dirs, End, Next};
-use crate::upload::{self, usable};
+use crate::succession::{Refusal, Sample};
+use crate::upload::{Placement, Uploader};
 
-/// Storage forgets as well.
-const PROOF_EVERY: Duration = Duration::from_secs(24 * 3600);
-
-/// The server whose files are backed up, and who does it.
+/// The server whose files are backed up, and its agent.
 #[derive(Debug, Clone)]
 pub struct Server {
     /// `dataDir`.
     pub data_dir: PathBuf,
-    /// `dataLogDir`.
-    pub log_dir: PathBuf,
-    /// Where the agent runs.
-    pub place: Place,
-    /// Random text of its process.
+    /// `dataLogDir`, if one was given.
+    pub log_dir: Option<PathBuf>,
+    /// The name of the machine or pod.
+    pub host: String,
+    /// Random letters and digits for each process of the agent.
     pub process: String,
 }
 
-/// How often, and for how long.
+/// The schedule of a backup.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Between two passes.
+    /// The time between two passes.
     pub log_every: Duration,
-    /// Between two snapshots, if the server writes them that often.
+    /// The time between two snapshots, if there were writes.
     pub snapshot_every: Duration,
-    /// For so long, each moment can be restored.
+    /// The time between two listings of the store, which find lost and expired objects.
+    pub audit_every: Duration,
+    /// How long each moment stays restorable.
     pub keep: Duration,
-    /// The ensemble was restored from this backup, and may continue it under its own id.
+    /// Whether the ensemble was restored from this backup, and replaces the one that wrote it.
     pub after_restore: bool,
 }
 
-/// What the server says before a pass.
+/// The server's status before a pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pass {
-    /// The last transaction that is committed.
+pub struct Observation {
+    /// The last committed transaction.
     pub committed: Zxid,
-    /// When it said so.
+    /// When the server was asked. This is the only clock of an [`Archive`].
     pub asked_at: Timestamp,
-    /// `quorate.ensembleId`, where it is known.
+    /// `quorate.ensembleId`, if it is known.
     pub ensemble_id: Option<String>,
+    /// The digest of the tree at `committed`, if it is known.
+    pub digest: Option<u64>,
 }
 
-/// A backup that is written to.
+/// A backup that is being written. A pass can be cancelled at any point.
 #[derive(Debug)]
 pub struct Archive {
-    store: Store,
-    keys: Option<Arc<Keys>>,
-    server: Server,
+    journal: Journal,
+    uploader: Uploader,
+    dir: ServerDir,
+    data_dir: PathBuf,
     options: Options,
-    catalog: Catalog,
-    claim: Claim,
-    snapshot_due: Instant,
+    writer: Writer,
+    /// The time of the latest pass.
+    now: Timestamp,
+    /// Whether this agent has found the folder free since it loaded the journal.
+    is_owner: bool,
+    /// False while a write may have reached the journal unnoticed.
+    is_settled: bool,
+    audited_at: Option<Timestamp>,
+    /// The paths of objects that are missing or damaged, and have not been replaced.
+    lost: BTreeSet<String>,
+    /// Those of `lost` that a read-back has found, which a listing cannot see.
+    damaged: BTreeSet<String>,
+    /// Those of `lost` that the server's files cannot replace.
+    irreplaceable: BTreeSet<String>,
+    /// Whether the newest state cannot be restored without a new snapshot.
+    is_broken: bool,
+}
+
+/// Whether `every` has passed between two times. A clock that went back makes the work due too.
+fn is_due(last: Timestamp, now: Timestamp, every: Duration) -> bool {
+    now.duration_since(last).unsigned_abs() >= every
 }
 
 impl Archive {
-    /// Takes a folder; waits where another agent may still write to it.
+    /// Reads a backup's metadata, and writes nothing.
     ///
     /// # Errors
-    /// The store, another agent, and a backup that cannot be read.
+    /// The store, or a later format.
     pub async fn open(
         store: Store,
         keys: Option<Arc<Keys>>,
         server: Server,
         options: Options,
     ) -> Result<Self, BackupError> {
-        let (place, process) = (server.place.clone(), server.process.clone());
-        let claim = Claim::take(&store, place, process, options.log_every).await?;
-        let catalog = Catalog::read(&store).await?;
-        let began = catalog.newest().map(|chain| chain.began);
-        let age = began.map(|began| Duration::try_from(Timestamp::now().duration_since(began)));
-        // A clock that went back says nothing.
-        let wait = age
-            .and_then(Result::ok)
-            .and_then(|age| options.snapshot_every.checked_sub(age));
         Ok(Self {
-            store,
-            keys,
-            server,
+            journal: Journal::load(&store).await?,
+            uploader: Uploader::new(store, keys, server.process.clone()),
+            dir: ServerDir::new(&server.data_dir, server.log_dir.as_deref()),
             options,
-            catalog,
-            claim,
-            snapshot_due: Instant::now() + wait.unwrap_or_default(),
+            writer: Writer {
+                place: Place {
+                    host: server.host,
+                    directory: server.data_dir.display().to_string(),
+                    ensemble: None,
+                },
+                process: server.process,
+                every_ms: u64::try_from(options.log_every.as_millis()).unwrap_or(u64::MAX),
+                ended: false,
+            },
+            data_dir: server.data_dir,
+            now: Timestamp::UNIX_EPOCH,
+            is_owner: false,
+            is_settled: false,
+            audited_at: None,
+            lost: BTreeSet::new(),
+            damaged: BTreeSet::new(),
+            irreplaceable: BTreeSet::new(),
+            is_broken: false,
         })
     }
 
-    /// What the backup has.
+    /// The content of the backup.
     #[must_use]
     pub fn catalog(&self) -> &Catalog {
-        &self.catalog
+        &self.journal.catalog
     }
 
-    /// The last transaction in the backup.
-    #[must_use]
-    pub fn archived(&self) -> Zxid {
-        self.end().map_or(Zxid::ZERO, |end| end.zxid)
+    fn store(&self) -> &Store {
+        &self.uploader.store
     }
 
-    fn end(&self) -> Option<End> {
-        let chain = self.catalog.newest()?;
-        Some(End {
-            zxid: chain.end().0,
-            time: chain.logs.last().map(|log| log.time),
-        })
-    }
-
-    /// Uploads what is committed and not in the backup yet; true when nothing is missing then.
+    /// Brings the backup up to `seen`, and then does the maintenance that is due. After success, `seen` is the recovery
+    /// point.
     ///
     /// # Errors
-    /// Whatever went wrong; the next pass goes on where this one ended.
-    pub async fn pass(&mut self, pass: &Pass) -> Result<bool, BackupError> {
-        self.check_ensemble(pass)?;
-        let mut claimed = false;
-        if self.catalog.chains.is_empty() || self.succeeds(pass) {
-            self.claim.renew(&self.store, self.archived(), None).await?;
-            claimed = true;
-            self.begin(pass, true).await?;
+    /// Why it is not, or why the maintenance failed. The next pass continues the work.
+    pub async fn pass(&mut self, seen: &Observation) -> Result<(), BackupError> {
+        self.store().abort_uploads().await;
+        self.admit(seen).await?;
+        let stored = self.audit().await?;
+        let is_checkpointed = self.upload_logs(seen).await?;
+        self.repair().await?;
+        if self.needs_snapshot() && !self.take_snapshot().await? {
+            return Err(BackupError::NoSnapshot(self.dir.snapshot_dir()?));
         }
-        while let Some(end) = self.end() {
-            let dirs = self.dirs()?;
-            let committed = pass.committed;
-            let read = move || tail::next(&dirs, end, committed);
-            let next = tokio::task::spawn_blocking(read).await??;
-            if !claimed && next != Next::Nothing {
-                self.claim.renew(&self.store, end.zxid, None).await?;
-                claimed = true;
+        if !is_checkpointed {
+            let end = self.catalog().end().map(|end| end.zxid);
+            let checkpoint = end.map(|zxid| self.checkpoint(zxid));
+            self.append(Entry {
+                checkpoint,
+                ..Entry::default()
+            })
+            .await?;
+        }
+        if self.snapshot_is_due() && !self.take_snapshot().await? {
+            return Err(BackupError::NoSnapshot(self.dir.snapshot_dir()?));
+        }
+        if let Some(stored) = stored {
+            self.expire(&stored).await?;
+        }
+        self.is_settled = true;
+        Ok(())
+    }
+
+    /// Uploads the last transactions if `seen` is given, and gives up the folder, so that the next agent need not wait.
+    ///
+    /// # Errors
+    /// As [`Archive::pass`].
+    pub async fn close(mut self, seen: Option<&Observation>) -> Result<(), BackupError> {
+        self.store().abort_uploads().await;
+        if !self.is_owner {
+            return Ok(());
+        }
+        let mut uploaded = Ok(());
+        if let Some(seen) = seen {
+            uploaded = self.upload_rest(seen).await;
+        }
+        if self.is_owner {
+            self.writer.ended = true;
+            self.append(Entry::default()).await?;
+        }
+        uploaded
+    }
+
+    /// Uploads the logs, unless that needs a snapshot first.
+    async fn upload_rest(&mut self, seen: &Observation) -> Result<(), BackupError> {
+        self.admit(seen).await?;
+        while let Some(end) = self.catalog().end().filter(|_| self.is_owner)
+            && let Tail::Batch(batch) = self.read_after(end, seen).await?
+        {
+            self.upload_batch(*batch, end.zxid, seen).await?;
+        }
+        Ok(())
+    }
+
+    /// Uploads all committed transactions; returns whether the last record has the checkpoint.
+    async fn upload_logs(&mut self, seen: &Observation) -> Result<bool, BackupError> {
+        loop {
+            let Some(end) = self.catalog().end() else {
+                self.begin(seen, false).await?;
+                continue;
+            };
+            match self.read_after(end, seen).await? {
+                Tail::Diverged => return Err(self.refused(Refusal::Diverged(end.zxid))),
+                Tail::Gap { is_anchored } => self.begin(seen, is_anchored).await?,
+                Tail::UpToDate => return self.acquire(false).await.map(|()| false),
+                Tail::Batch(batch) => {
+                    self.acquire(false).await?;
+                    if self.upload_batch(*batch, end.zxid, seen).await? {
+                        return Ok(true);
+                    }
+                }
             }
-            match next {
-                Next::Nothing => break,
-                Next::Part(part) => {
-                    let marks = part.marks.clone();
-                    let piece = upload::log(&self.store, self.keys.as_ref(), *part).await?;
-                    self.add(piece, marks).await?;
-                }
-                Next::Gap => {
-                    warn!(
-                        "the server removed transactions after {} before they were uploaded: beginning anew with \
-                         a snapshot",
-                        end.zxid
-                    );
-                    self.begin(pass, true).await?;
-                }
-                Next::Other(time) => {
-                    let why = format!("its transaction {} is not from {time}", end.zxid);
-                    return Err(self.other_ensemble(why));
-                }
-            }
         }
-        if Instant::now() >= self.snapshot_due && self.begin(pass, false).await? {
-            self.remove_expired().await?;
-        }
-        let archived = self.archived();
-        // An epoch begins without a transaction.
-        let is_complete = archived == pass.committed || pass.committed.counter() == 0;
-        let until = is_complete.then_some(pass.asked_at);
-        self.claim.renew(&self.store, archived, until).await?;
-        self.catalog.complete_until = until.or(self.catalog.complete_until);
+    }
+
+    async fn read_after(&mut self, end: End, seen: &Observation) -> Result<Tail, BackupError> {
+        let (mut dir, seen) = (self.dir.clone(), seen.clone());
+        let (tail, dir) = spawn_blocking(move || (dir.read_after(end, &seen), dir)).await?;
+        self.dir = dir;
+        tail
+    }
+
+    /// Returns whether the batch completes the backup, and its record has the checkpoint.
+    async fn upload_batch(
+        &mut self,
+        batch: Batch,
+        after: Zxid,
+        seen: &Observation,
+    ) -> Result<bool, BackupError> {
+        let placement = match self.has_displaced_logs() {
+            true => Placement::Aside,
+            false => Placement::Append,
+        };
+        let (piece, batch) = self.uploader.log(batch, placement).await?;
+        let is_sound = !self.needs_snapshot() && !piece.is_displaced() && !self.has_repairs();
+        let is_complete = is_sound && batch.last == seen.committed;
+        self.append(Entry {
+            log: Some(batch.describe(piece, after, self.now)),
+            checkpoint: is_complete.then(|| self.checkpoint(batch.last)),
+            ..Entry::default()
+        })
+        .await?;
         Ok(is_complete)
     }
 
-    /// Gives the folder back.
-    ///
-    /// # Errors
-    /// The store; the next agent waits a little then.
-    pub async fn close(self) -> Result<(), BackupError> {
-        self.claim.end(&self.store).await
-    }
-
-    fn dirs(&self) -> Result<Dirs, BackupError> {
-        Ok(Dirs {
-            snapshots: version_dir(&self.server.data_dir)?,
-            logs: version_dir(&self.server.log_dir)?,
-        })
-    }
-
-    fn other_ensemble(&self, why: String) -> BackupError {
-        let url = self.store.url().to_owned();
-        BackupError::OtherEnsemble { url, why }
-    }
-
-    /// Whether the server may begin a new history after that of another ensemble. A restore raises the epoch, so the
-    /// ensemble that was replaced cannot take the folder back. `begin` checks that the data descends from the backup.
-    fn succeeds(&self, pass: &Pass) -> bool {
-        let is_other = |chain: &Chain| chain.ensemble_id != pass.ensemble_id;
-        self.options.after_restore
-            && self.catalog.newest().is_some_and(is_other)
-            && pass.committed.epoch() > self.archived().epoch()
-    }
-
-    fn check_ensemble(&self, pass: &Pass) -> Result<(), BackupError> {
-        let known = self
-            .catalog
-            .newest()
-            .and_then(|chain| chain.ensemble_id.as_ref());
-        if let (Some(known), Some(own)) = (known, &pass.ensemble_id)
-            && known != own
-            && !self.succeeds(pass)
-        {
-            let why = format!("it is of {known:?}, and this server belongs to {own:?}");
-            return Err(self.other_ensemble(why));
-        }
-        let archived = self.archived();
-        if pass.committed < archived {
-            return Err(BackupError::Behind {
-                url: self.store.url().to_owned(),
-                archived,
-                committed: pass.committed,
-            });
-        }
-        Ok(())
-    }
-
-    /// Adds a log to the newest chain.
-    async fn add(&mut self, piece: Piece, marks: Vec<Mark>) -> Result<(), BackupError> {
-        let Some(newest) = self.catalog.chains.last_mut() else {
-            return Ok(());
-        };
-        let mut next = newest.clone();
-        next.logs.push(piece);
-        // The first snapshot of an ensemble has no nodes yet.
-        next.marks.extend(marks);
-        next.marks.truncate(MARKS);
-        write(&self.store, &next).await?;
-        *newest = next;
-        Ok(())
-    }
-
-    /// Begins a chain with the newest snapshot of the server that can be used; false when there is none that is newer.
-    /// One `after_gap` must be.
-    async fn begin(&mut self, pass: &Pass, after_gap: bool) -> Result<bool, BackupError> {
-        let newest = self.catalog.newest();
-        let marks = newest.map(|chain| chain.marks.clone()).unwrap_or_default();
-        let than = match newest {
-            Some(_) if after_gap => self.archived(),
-            Some(chain) => chain.snapshot.first_zxid,
-            None => Zxid::ZERO,
-        };
-        let is_first = newest.is_none();
-        // Between chains without a gap, the log must lead to all that is in the snapshot.
-        let through = if after_gap {
-            pass.committed
-        } else {
-            self.archived()
-        };
-        let dir = self.dirs()?.snapshots;
-        let known = marks.clone();
-        let find = move || {
-            let found = snapshots(&dir)?.into_iter();
-            let newer = found.filter(|s| s.zxid > than || is_first);
-            usable(newer, &known, through)
-        };
-        let Some((file, content)) = tokio::task::spawn_blocking(find).await?? else {
-            return match after_gap {
-                true => Err(BackupError::NoSnapshot(self.dirs()?.snapshots)),
-                false => Ok(false),
+    /// Starts the backup, or continues it after a gap or a restore, with the oldest state from which the server's log
+    /// leads to `seen`.
+    async fn begin(&mut self, seen: &Observation, is_anchored: bool) -> Result<(), BackupError> {
+        let end = self.catalog().end();
+        let sample = Sample::looking_for(self.catalog().marks());
+        let (dir, observed) = (self.dir.clone(), seen.clone());
+        let state =
+            spawn_blocking(move || oldest_state_after(&dir, end, &observed, sample)).await??;
+        let zxid = state.database.last_applied();
+        let judged = (self.candidate(seen)).judge(self.catalog(), is_anchored, &state.sample);
+        let start = judged.map_err(|refusal| self.refused(refusal))?;
+        self.acquire(start == Start::Fork).await?;
+        let mut history = self.history();
+        if start == Start::Fork {
+            history = History {
+                id: self.new_history_id(),
+                parent: Some(history.id),
+                forked_at: zxid,
             };
-        };
-        let is_known = newest.is_some_and(|chain| chain.ensemble_id == pass.ensemble_id)
-            && pass.ensemble_id.is_some()
-            || content.has_known
-            || marks.is_empty();
-        if !is_known {
-            let why = "none of its oldest nodes is in the newest snapshot of this server".into();
-            return Err(self.other_ensemble(why));
+            info!("the ensemble was restored; the backup forks at {zxid}");
+        } else if let Some(end) = end.filter(|end| end.zxid < zxid) {
+            let last = end.zxid;
+            warn!(
+                "the server's log does not continue the backup, so the states between {last} and {zxid} are missing"
+            );
         }
-        let snapshot = upload::snapshot(&self.store, self.keys.as_ref(), &file, &content).await?;
-        let from = snapshot.first_zxid;
-        let logs = newest.filter(|_| !after_gap).map(|chain| {
-            let behind = chain.logs.iter().filter(|log| log.last_zxid > from);
-            behind.cloned().collect()
-        });
-        let chain = Chain {
-            format: FORMAT,
-            ensemble_id: pass.ensemble_id.clone(),
-            began: Timestamp::now(),
-            after_gap,
-            snapshot,
-            logs: logs.unwrap_or_default(),
-            proven: None,
-            marks: content.marks,
+        self.upload_snapshot(state, start, history).await
+    }
+
+    /// Uploads a snapshot of the backup's last state; false if the server's files do not lead to it.
+    async fn take_snapshot(&mut self) -> Result<bool, BackupError> {
+        let Some(end) = self.catalog().end() else {
+            return Ok(false);
         };
-        write(&self.store, &chain).await?;
-        info!("uploaded {} to {}", chain.snapshot.name, self.store.url());
-        self.catalog.chains.push(chain);
-        self.snapshot_due = Instant::now() + self.options.snapshot_every;
+        let dir = self.dir.clone();
+        let Some(state) = spawn_blocking(move || dir.exact_state(end.zxid)).await?? else {
+            return Ok(false);
+        };
+        let same = (self.catalog().newest_snapshot()).filter(|s| s.piece.first_zxid == end.zxid);
+        let start = same.map_or(Start::Continued, |snapshot| snapshot.start);
+        self.upload_snapshot(state, start, self.history()).await?;
         Ok(true)
     }
 
-    /// Removes what is older than anybody wants, and files that no chain names: of a process that was killed.
-    async fn remove_expired(&mut self) -> Result<(), BackupError> {
-        let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
-        let count = expired(&self.catalog.chains, Timestamp::now(), keep);
-        let gone: Vec<_> = self
-            .catalog
-            .chains
-            .iter()
-            .take(count)
-            .map(Chain::path)
-            .collect();
-        if !gone.is_empty() {
-            // Without its description a chain is gone at once; the files can follow later.
-            self.store.delete(gone).await?;
-            self.catalog.chains.drain(..count);
-        }
-        let chains = &self.catalog.chains;
-        let Some(oldest) = chains.first().map(|chain| chain.snapshot.first_zxid) else {
-            return Ok(());
-        };
-        let pieces = || {
-            chains
-                .iter()
-                .flat_map(|c| std::iter::once(&c.snapshot).chain(&c.logs))
-        };
-        let named: std::collections::BTreeSet<&str> = pieces().map(|p| p.name.as_str()).collect();
-        let is_old = |name: &str| {
-            let plain = name.strip_suffix(SUFFIX).unwrap_or(name);
-            zxid_in_name(plain).is_some_and(|zxid| zxid < oldest)
-        };
-        let files = self
-            .store
-            .list(FILES)
-            .await?
-            .into_iter()
-            .map(|(name, _)| name);
-        let unneeded = files.filter(|name| is_old(name) && !named.contains(name.as_str()));
-        let unneeded: Vec<_> = unneeded.map(|name| format!("{FILES}/{name}")).collect();
-        if !unneeded.is_empty() {
-            info!(
-                "removing {} old files from {}",
-                unneeded.len(),
-                self.store.url()
-            );
-            self.store.delete(unneeded).await?;
-        }
+    async fn upload_snapshot(
+        &mut self,
+        state: State,
+        start: Start,
+        history: History,
+    ) -> Result<(), BackupError> {
+        let (digest, marks) = (Some(state.database.digest()), state.sample.marks());
+        let piece = self.uploader.snapshot(state.database).await?;
+        let name = piece.name().to_owned();
+        self.record_snapshot(Snapshot {
+            piece,
+            uploaded: self.now,
+            start,
+            history,
+            recipients: self.recipients(),
+            digest,
+            marks,
+            record: None,
+            proven: None,
+        })
+        .await?;
+        self.is_broken = false;
+        info!("uploaded {name} to {}", self.store().url());
         Ok(())
     }
 
-    /// The next snapshot of the server is uploaded whatever the time.
-    pub fn begin_soon(&mut self) {
-        self.snapshot_due = Instant::now();
+    async fn record_snapshot(&mut self, mut snapshot: Snapshot) -> Result<(), BackupError> {
+        snapshot.proven = None;
+        self.append(Entry {
+            snapshot: Some(snapshot),
+            ..Entry::default()
+        })
+        .await
     }
 
-    /// Whether the newest state was not read back yet, or not for a day.
-    #[must_use]
-    pub fn proof_is_due(&self) -> bool {
-        let proven = self.catalog.newest().map(|chain| &chain.proven);
-        proven.is_some_and(|proof| {
-            let age = proof
-                .as_ref()
-                .map(|p| Timestamp::now().duration_since(p.at));
-            let age = age.and_then(|age| Duration::try_from(age).ok());
-            age.is_none_or(|age| age >= PROOF_EVERY)
+    /// The history that the backup is in. Format 1 has not named it.
+    fn history(&self) -> History {
+        let newest = self.catalog().newest_snapshot().map(|s| &s.history);
+        let named = newest.filter(|history| !history.id.is_empty());
+        named.cloned().unwrap_or_else(|| History {
+            id: self.new_history_id(),
+            ..History::default()
         })
     }
 
-    /// Reads the newest state back, in the background; `None`: the keys can only encrypt, or nothing is there yet.
-    #[must_use]
-    pub fn proof(&self) -> Option<impl Future<Output = Result<Proof, BackupError>> + Send + use<>> {
-        if self.keys.as_ref().is_some_and(|keys| !keys.can_decrypt()) {
-            return None;
-        }
-        let chain = self.catalog.newest()?.clone();
-        Some(prove(self.store.clone(), self.keys.clone(), chain))
+    fn new_history_id(&self) -> String {
+        format!("{}-{}", self.writer.process, self.journal.next)
     }
 
-    /// Notes that the state was proven.
-    ///
-    /// # Errors
-    /// The store.
-    pub async fn proven(&mut self, proof: Proof) -> Result<(), BackupError> {
-        let holds = |chain: &&mut Chain| chain.snapshot.first_zxid <= proof.zxid;
-        let Some(chain) = self.catalog.chains.iter_mut().rev().find(holds) else {
-            return Ok(());
-        };
-        let mut next = chain.clone();
-        next.proven = Some(proof);
-        write(&self.store, &next).await?;
-        *chain = next;
-        Ok(())
+    fn recipients(&self) -> Vec<String> {
+        let keys = self.uploader.keys.as_deref();
+        keys.map(Keys::recipients).unwrap_or_default()
+    }
+
+    /// Whether `version-2` lacks a log after the newest snapshot, so that a copy of it would be stale.
+    fn has_displaced_logs(&self) -> bool {
+        let catalog = self.catalog();
+        let newest = catalog.newest_snapshot().map(|s| s.piece.first_zxid);
+        (catalog.logs.last())
+            .is_some_and(|log| log.piece.is_displaced() && Some(log.piece.last_zxid) > newest)
+    }
+
+    /// Whether a snapshot must precede the next checkpoint. One in format 2 also keeps older versions from reading a stale
+    /// state, and one for new keys lets each of them restore the newest state alone.
+    fn needs_snapshot(&self) -> bool {
+        let is_current = |s: &Snapshot| s.record.is_some() && s.recipients == self.recipients();
+        self.is_broken
+            || self.has_displaced_logs()
+            || !self.catalog().newest_snapshot().is_some_and(is_current)
+    }
+
+    fn snapshot_is_due(&self) -> bool {
+        let (catalog, every) = (self.catalog(), self.options.snapshot_every);
+        (catalog.newest_snapshot().zip(catalog.end())).is_some_and(|(snapshot, end)| {
+            snapshot.piece.first_zxid < end.zxid && is_due(snapshot.uploaded, self.now, every)
+        })
+    }
+
+    fn checkpoint(&self, zxid: Zxid) -> Checkpoint {
+        Checkpoint {
+            time: self.now,
+            zxid,
+            record: 0,
+        }
+    }
+
+    async fn append(&mut self, entry: Entry) -> Result<(), BackupError> {
+        let retained = self.catalog().retained;
+        self.journal.append(&self.writer, retained, entry).await
     }
 }
 
-async fn write(store: &Store, chain: &Chain) -> Result<(), BackupError> {
-    store.write(&chain.path(), chain.encode()?.into()).await
+/// Replays the server's files up to `seen`, and returns the oldest state of that replay that is after `end`. It blocks.
+fn oldest_state_after(
+    dir: &ServerDir,
+    end: Option<End>,
+    seen: &Observation,
+    sample: Sample,
+) -> Result<State, BackupError> {
+    let newest = dir.state_until(seen.committed, sample)?;
+    let (first, last) = (newest.first_exact, newest.database.last_applied());
+    dir.check_end(last, Some(newest.database.digest()), seen)?;
+    // A second snapshot of a state that has a digest would make no progress.
+    if end.is_some_and(|end| last < end.zxid || last == end.zxid && end.digest.is_some()) {
+        return Err(dir.log_behind(last, seen.committed)?);
+    }
+    if first == last || end.is_some_and(|end| first <= end.zxid) {
+        return Ok(newest);
+    }
+    let sample = newest.into_sample();
+    let mut state = match dir.exact_state(first)? {
+        Some(oldest) => oldest,
+        None => dir.state_until(seen.committed, Sample::default())?,
+    };
+    state.sample = sample;
+    Ok(state)
 }

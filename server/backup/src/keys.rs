@@ -5,11 +5,12 @@
     reason = "the keys that age-keygen writes, and that every version of age can read"
 )]
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use age::stream::{StreamReader, StreamWriter};
-use age::{Decryptor, Encryptor, Identity, IdentityFile, Recipient, x25519};
+use age::{DecryptError, Decryptor, Encryptor, Identity, Recipient, x25519};
 
 use crate::error::BackupError;
 
@@ -19,10 +20,10 @@ pub(crate) const SUFFIX: &str = ".age";
 /// Longest key file that is read, bytes.
 const LEN_MAX: u64 = 64 << 10;
 
-/// What is in a key file, as `age-keygen` writes it; or the public keys alone, which can only encrypt.
+/// The secret and public keys of a key file, one on each line. Objects are encrypted for all of them.
 pub struct Keys {
     file: PathBuf,
-    secret: Vec<Box<dyn Identity + Send + Sync>>,
+    secret: Vec<x25519::Identity>,
     public: Vec<x25519::Recipient>,
 }
 
@@ -42,34 +43,28 @@ impl Keys {
             file: file.to_owned(),
             why,
         };
-        let mut text = String::new();
+        let mut raw = Vec::new();
         std::fs::File::open(file)
-            .and_then(|open| open.take(LEN_MAX).read_to_string(&mut text))
+            .and_then(|open| open.take(LEN_MAX).read_to_end(&mut raw))
             .map_err(|e| failed(e.to_string()))?;
-        Self::parse(file, &text).map_err(failed)
+        Self::parse(file, &zk_wire::text_file::text_of(&raw)).map_err(failed)
     }
 
-    fn parse(file: &Path, text: &str) -> Result<Self, String> {
-        let lines = || {
-            let lines = text.lines().map(str::trim);
-            lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
-        };
+    pub(crate) fn parse(file: &Path, text: &str) -> Result<Self, String> {
         let mut keys = Self {
             file: file.to_owned(),
             secret: Vec::new(),
             public: Vec::new(),
         };
-        if lines().all(|line| line.starts_with("age1")) {
-            for line in lines() {
-                keys.public.push(line.parse()?);
-            }
-        } else {
-            for line in lines() {
-                let identity: x25519::Identity = line.parse()?;
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+            let invalid = |why| format!("line {number} is no key of age-keygen: {why}");
+            if line.starts_with("age1") {
+                keys.public.push(line.parse().map_err(invalid)?);
+            } else if !line.is_empty() && !line.starts_with('#') {
+                let identity: x25519::Identity = line.parse().map_err(invalid)?;
                 keys.public.push(identity.to_public());
+                keys.secret.push(identity);
             }
-            let file = IdentityFile::from_buffer(text.as_bytes()).map_err(|e| e.to_string())?;
-            keys.secret = file.into_identities().map_err(|e| e.to_string())?;
         }
         if keys.public.is_empty() {
             return Err("there is no key in this file; age-keygen writes one".into());
@@ -83,6 +78,12 @@ impl Keys {
         !self.secret.is_empty()
     }
 
+    /// The public keys, sorted.
+    pub(crate) fn recipients(&self) -> Vec<String> {
+        let all: BTreeSet<String> = self.public.iter().map(ToString::to_string).collect();
+        all.into_iter().collect()
+    }
+
     pub(crate) fn encrypt<W: Write>(&self, to: W) -> io::Result<StreamWriter<W>> {
         let recipients = self.public.iter().map(|key| key as &dyn Recipient);
         let encryptor = Encryptor::with_recipients(recipients).map_err(io::Error::other)?;
@@ -90,13 +91,20 @@ impl Keys {
     }
 
     pub(crate) fn decrypt<R: Read>(&self, name: &str, from: R) -> io::Result<StreamReader<R>> {
-        let failed = |why: String| {
-            let name = name.to_owned();
-            BackupError::Encrypted { name, why }.into_io()
+        let failed = |error: DecryptError| {
+            if let DecryptError::Io(error) = error {
+                return error;
+            }
+            let (name, why) = (name.to_owned(), error.to_string());
+            match matches!(error, DecryptError::NoMatchingKeys) {
+                true => BackupError::Encrypted { name, why }.into_io(),
+                false => BackupError::Damaged { name, why }.into_io(),
+            }
         };
-        let decryptor = Decryptor::new(from).map_err(|e| failed(e.to_string()))?;
-        let secret = self.secret.iter().map(|key| &**key as &dyn Identity);
-        decryptor.decrypt(secret).map_err(|e| failed(e.to_string()))
+        let secret = self.secret.iter().map(|key| key as &dyn Identity);
+        Decryptor::new(from)
+            .and_then(|d| d.decrypt(secret))
+            .map_err(failed)
     }
 }
 

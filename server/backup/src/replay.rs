@@ -1,4 +1,4 @@
-//! A state that is built from files, with every digest in them compared.
+//! Builds a state from a snapshot and transactions, and compares their digests.
 
 use bytes::Bytes;
 use zk_core::db::{Database, RecoveryBuilder};
@@ -16,8 +16,14 @@ const MISMATCHES_MAX: usize = 10;
 #[derive(Debug, Default)]
 pub struct Replay {
     builder: RecoveryBuilder,
-    /// Until where the snapshot may hold more than the log has come to.
-    fuzzy_until: Option<Zxid>,
+    /// The last transaction, or the snapshot's name.
+    last: Zxid,
+    /// The last transaction that the snapshot may contain. Apache's snapshots are fuzzy: they have some after their name.
+    fuzzy_until: Zxid,
+    /// The first state that was not fuzzy.
+    first_exact: Option<Zxid>,
+    /// The mismatch at the last digest, if there was one.
+    divergence: Option<(Zxid, u64, u64)>,
     /// Transactions that were read.
     pub replayed: u64,
     /// Digests that were compared.
@@ -35,34 +41,68 @@ impl Replay {
         self.builder.node_count()
     }
 
-    /// The state, and the time of its last transaction, ms since 1970; 0 where only a snapshot was read.
-    ///
-    /// # Errors
-    /// A wrong digest.
-    pub fn finish(self) -> Result<(Database, i64), BackupError> {
-        if let Some((zxid, expected, found)) = self.mismatches.first().copied() {
-            return Err(BackupError::Digest {
+    pub(crate) fn last(&self) -> Zxid {
+        self.last
+    }
+
+    pub(crate) fn first_exact(&self) -> Option<Zxid> {
+        self.first_exact
+    }
+
+    /// Checks that the state is that after its last transaction, and that it matches the last digest. An earlier
+    /// mismatch has no effect on it then.
+    pub(crate) fn check(&self) -> Result<(), BackupError> {
+        match self.divergence {
+            Some((zxid, expected, found)) => Err(BackupError::Digest {
                 zxid,
                 expected,
                 found,
-            });
+            }),
+            None if self.first_exact.is_none() => Err(BackupError::Fuzzy {
+                last: self.last,
+                until: self.fuzzy_until,
+            }),
+            None => Ok(()),
         }
+    }
+
+    /// The state, and the time of its last transaction in ms since 1970; 0 if only a snapshot was read.
+    pub(crate) fn finish(self) -> (Database, i64) {
         let built = self.builder.finish(Epoch(0), Epoch(0));
-        Ok((built.database, self.time_ms.unwrap_or(0)))
+        (built.database, self.time_ms.unwrap_or(0))
+    }
+
+    fn note_exact(&mut self) {
+        if self.last >= self.fuzzy_until {
+            self.first_exact.get_or_insert(self.last);
+        }
     }
 }
 
 impl RecoverySink for Replay {
     fn begin(&mut self, snapshot_zxid: Zxid) {
+        (self.last, self.fuzzy_until) = (snapshot_zxid, snapshot_zxid);
+        self.first_exact = None;
         self.builder.begin(snapshot_zxid);
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
+        // Without a digest, as before ZooKeeper 3.6, only the nodes show how far a snapshot reaches. Servers set the zxids
+        // below /zookeeper by themselves.
+        if let SnapshotItem::Node { path, stat, .. } = &item {
+            let newest = Zxid::from_wire(stat.czxid.max(stat.mzxid).max(stat.pzxid).max(0));
+            if newest.epoch() == self.last.epoch() && !path.starts_with("/zookeeper") {
+                self.fuzzy_until = self.fuzzy_until.max(newest);
+            }
+        }
         self.builder.item(item)
     }
 
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {
-        self.fuzzy_until = digest.map(|(zxid, _)| zxid);
+        if let Some((zxid, _)) = digest.filter(|(zxid, _)| *zxid != Zxid::ZERO) {
+            self.fuzzy_until = zxid;
+        }
+        self.note_exact();
         self.builder.end_snapshot(digest)
     }
 
@@ -71,11 +111,14 @@ impl RecoverySink for Replay {
         self.time_ms = Some(txn.header.time_ms);
         self.builder.txn(txn, raw)?;
         self.replayed += 1;
-        if let Some(expected) = expected.filter(|_| self.fuzzy_until.is_none_or(|z| zxid >= z)) {
+        self.last = zxid;
+        self.note_exact();
+        if let Some(expected) = expected.filter(|_| zxid >= self.fuzzy_until) {
             self.compared += 1;
             let found = self.builder.digest();
-            if found != expected && self.mismatches.len() < MISMATCHES_MAX {
-                self.mismatches.push((zxid, expected, found));
+            self.divergence = (found != expected).then_some((zxid, expected, found));
+            if self.mismatches.len() < MISMATCHES_MAX {
+                self.mismatches.extend(self.divergence);
             }
         }
         Ok(())

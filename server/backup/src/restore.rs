@@ -1,252 +1,205 @@
-//! A data directory with a state of the past.
+//! Writes a data directory with a state of the past.
 //!
-//! Its sessions are closed and its epoch is raised: see [`Database::restore_txns`]. The same files give the same bytes
+//! Its sessions are closed and its epoch is raised: see [`Database::restore_txns`]. The same source gives the same bytes
 //! each time, so that several servers can be given the same state.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use jiff::Timestamp;
+use tokio::task::spawn_blocking;
+use tracing::warn;
 use zk_core::db::{Database, restored_epoch};
-use zk_storage::inspect::{
-    has_data as dir_has_data, read_snapshot, replay, snapshots, transactions, version_dir,
-    zxid_in_name,
-};
-use zk_storage::{RecoverySink, StdFs, Storage, StorageConfig};
-use zk_wire::Zxid;
-use zk_wire::snapshot::SnapshotItem;
+use zk_storage::inspect::has_data as dir_has_data;
+use zk_storage::{Fs, StdFs, Storage, StorageConfig, StorageError};
 use zk_wire::txn::TxnBody;
+use zk_wire::{Epoch, Zxid};
 
-use crate::catalog::{Catalog, Moment, Selection, Target};
+use crate::catalog::Catalog;
+use crate::download::Reader;
 use crate::error::BackupError;
-use crate::keys::Keys;
-use crate::manifest::Piece;
+use crate::format::{FILES, timestamp};
 use crate::replay::Replay;
-use crate::source::Source;
-use crate::store::Store;
-use crate::tail::timestamp;
+use crate::server_dir::ServerDir;
+use crate::timeline::{Cut, Moment};
+use crate::{history, import};
 
-/// Where a server has its data.
-const SUBDIR: &str = "version-2";
+/// The directory in `version-2` in which the files are written before they are moved into place.
+const STAGING: &str = "quorate-restore.tmp";
 
-/// What was restored.
+/// The state that is wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Restored {
-    /// The last transaction of the backup in it.
-    pub through: Zxid,
-    /// When that was; `None`: only a snapshot is known.
-    pub at: Option<Timestamp>,
-    /// The zxid that the state has.
-    pub zxid: Zxid,
-    /// Sessions that were closed.
-    pub sessions: usize,
-    /// Nodes.
-    pub nodes: u64,
+pub enum Target {
+    /// The newest.
+    Newest,
+    /// After this transaction.
+    Zxid(Zxid),
+    /// At this time.
+    Time(Timestamp),
+    /// Before this node and its subtree were last deleted.
+    BeforeDelete(String),
 }
 
-/// Where states come from.
+/// The source of a restore.
 #[derive(Debug)]
 pub enum Origin {
-    /// A backup, with the keys if it is encrypted.
-    Backup(Store, Option<Arc<Keys>>),
-    /// The `dataDir` and the `dataLogDir` of a server that does not run.
-    Server(PathBuf, PathBuf),
+    /// A backup.
+    Backup(Reader),
+    /// The `dataDir` of a stopped server, and its `dataLogDir` if one was given.
+    Server(PathBuf, Option<PathBuf>),
     /// One snapshot.
     Snapshot(PathBuf),
 }
 
+/// The result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restored {
+    /// The last transaction of the source in it.
+    pub through: Zxid,
+    /// The time of that transaction; `None` if only a snapshot was read.
+    pub at: Option<Timestamp>,
+    /// The zxid of the restored state.
+    pub zxid: Zxid,
+    /// The number of sessions that were closed.
+    pub sessions: usize,
+    /// The number of nodes.
+    pub nodes: u64,
+}
+
 /// A state, and where its source ends.
-struct State {
-    database: Database,
+pub(crate) struct Loaded {
+    pub(crate) database: Database,
     /// The time of its last transaction, ms since 1970; 0 if that is unknown.
-    time_ms: i64,
+    pub(crate) time_ms: i64,
     /// The highest zxid in the source.
-    highest: Zxid,
+    pub(crate) highest: Zxid,
     /// The latest time in the source, ms since 1970; 0 if that is unknown.
-    end_ms: i64,
+    pub(crate) end_ms: i64,
 }
 
 /// Whether a server would find data in a data directory.
 ///
 /// # Errors
-/// The system's.
+/// The file system.
 pub fn has_data(dir: &Path) -> Result<bool, BackupError> {
-    Ok(dir_has_data(&dir.join(SUBDIR))?)
+    Ok(dir_has_data(&dir.join(FILES))?)
 }
 
-/// Restores a state into the data directory `to`, which has no data.
+/// Restores a state into the data directory `to`. After an interruption, the directory has all of it or no data.
 ///
 /// # Errors
-/// A point that cannot be restored, damage, and a directory that has data.
+/// A state that cannot be restored, damage, or a directory that has data.
 pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored, BackupError> {
+    let resolved = fs::canonicalize(to).unwrap_or_else(|_| to.to_owned());
+    if to.ends_with(FILES) || resolved.ends_with(FILES) {
+        return Err(BackupError::VersionDir(to.to_owned()));
+    }
     if has_data(to)? {
         return Err(BackupError::Occupied(to.to_owned()));
     }
     let (state, to) = (read(from, target).await?, to.to_owned());
-    tokio::task::spawn_blocking(move || write(state, &to)).await?
+    spawn_blocking(move || write(state, &to)).await?
 }
 
 /// Reads a state as it was, with its sessions.
 ///
 /// # Errors
-/// A point that cannot be restored, and damage.
+/// A state that cannot be restored, or damage.
 pub async fn read_state(from: Origin, target: Target) -> Result<Database, BackupError> {
     Ok(read(from, target).await?.database)
 }
 
-async fn read(from: Origin, target: Target) -> Result<State, BackupError> {
-    let catalog = match &from {
-        Origin::Backup(store, _) => Catalog::read(store).await?,
-        Origin::Server(..) | Origin::Snapshot(_) => Catalog::default(),
-    };
-    let work = move || match from {
-        Origin::Backup(store, keys) => of_backup(&store, keys, &catalog, target),
-        Origin::Server(data, log) => of_server(&version_dir(&data)?, &version_dir(&log)?, target),
-        Origin::Snapshot(file) => of_file(&file, target),
-    };
-    tokio::task::spawn_blocking(work).await?
+async fn read(from: Origin, target: Target) -> Result<Loaded, BackupError> {
+    match from {
+        Origin::Backup(reader) => {
+            let catalog = Catalog::read(&reader.store).await?;
+            for name in &catalog.damaged {
+                warn!("{name} in the backup is missing or damaged");
+            }
+            let zxid = choose(&reader, &catalog, target, Timestamp::now()).await?;
+            spawn_blocking(move || from_backup(&reader, &catalog, zxid)).await?
+        }
+        Origin::Server(data, log) => {
+            let dir = ServerDir::new(&data, log.as_deref());
+            spawn_blocking(move || import::from_server(dir, &target)).await?
+        }
+        Origin::Snapshot(file) => spawn_blocking(move || import::from_file(&file, &target)).await?,
+    }
 }
 
-fn of_backup(
-    store: &Store,
-    keys: Option<Arc<Keys>>,
+/// Finds the transaction of a target; `None` stands for the newest.
+pub(crate) async fn choose(
+    reader: &Reader,
     catalog: &Catalog,
     target: Target,
-) -> Result<State, BackupError> {
-    let zxid = match target {
-        Target::Newest => None,
-        Target::Zxid(zxid) => Some(zxid),
-        Target::Time(at) => Some(match catalog.moment(store.url(), at)? {
-            Moment::At(zxid) => zxid,
-            Moment::Within(log) => last_until(store, keys.clone(), &log, at)?,
-        }),
+    now: Timestamp,
+) -> Result<Option<Zxid>, BackupError> {
+    let (zxid, reason) = match target {
+        Target::Newest => return Ok(None),
+        Target::Zxid(zxid) => return Ok(Some(zxid)),
+        Target::Time(at) => match catalog.moment(reader.store.url(), at, now)? {
+            Moment::After(zxid) => (zxid, None),
+            Moment::Within(log) => {
+                let mut cut = Cut::default();
+                let stored = reader.fetch(&log.piece).await?;
+                for (txn, _) in reader.decode(&log.piece, stored)? {
+                    cut.push(txn.header.zxid, timestamp(txn.header.time_ms) > at);
+                }
+                cut.check_order(at)?;
+                (cut.before.unwrap_or(log.after), None)
+            }
+        },
+        Target::BeforeDelete(path) => {
+            let sweep = history::last_sweep(reader, catalog, &path).await?;
+            let (first, nodes) = (sweep.first, sweep.nodes);
+            let reason = format!(
+                "session {} began to delete {path} with {} at {}, {nodes} nodes in all",
+                first.session, first.zxid, first.time
+            );
+            (first.before, Some(reason))
+        }
     };
-    let selection = catalog.select(store.url(), zxid)?;
-    let replay = replayed(store, keys, &selection)?;
-    let (database, time_ms) = replay.finish()?;
-    Ok(State {
-        database,
-        time_ms,
-        highest: catalog.highest(),
-        end_ms: catalog.end_time().map_or(0, Timestamp::as_millisecond),
-    })
+    reader.progress.chosen(zxid, reason.as_deref());
+    Ok(Some(zxid))
 }
 
-/// Reads files of a backup; on a thread that may wait.
-pub(crate) fn replayed(
-    store: &Store,
-    keys: Option<Arc<Keys>>,
-    selection: &Selection,
-) -> Result<Replay, BackupError> {
-    let Selection {
-        snapshot,
-        logs,
-        limit,
-    } = selection;
-    let source = Source::new(store.clone(), keys, Some(snapshot), logs);
-    let (mut sink, dir) = (Replay::default(), Path::new(SUBDIR));
-    let read = replay(&source, dir, dir, *limit, &mut sink);
-    read.map_err(BackupError::of_replay)?;
-    Ok(sink)
-}
-
-/// The last transaction in a log of a backup that is not later than `at`.
-fn last_until(
-    store: &Store,
-    keys: Option<Arc<Keys>>,
-    log: &Piece,
-    at: Timestamp,
-) -> Result<Zxid, BackupError> {
-    let source = Source::new(store.clone(), keys, None, std::slice::from_ref(log));
-    let all = transactions(&source, Path::new(SUBDIR), log.first_zxid, log.last_zxid);
-    let mut last = log.first_zxid;
-    for record in all.map_err(BackupError::of_replay)? {
-        let (txn, _) = record.map_err(BackupError::of_replay)?;
-        if timestamp(txn.header.time_ms) <= at {
-            last = txn.header.zxid;
+/// Replays from the newest snapshot that can be read. It blocks.
+pub(crate) fn from_backup(
+    reader: &Reader,
+    catalog: &Catalog,
+    zxid: Option<Zxid>,
+) -> Result<Loaded, BackupError> {
+    let url = reader.store.url();
+    let mut first_error = None;
+    for route in catalog.routes(url, zxid)? {
+        if let Some(error) = &first_error {
+            warn!("{error}; trying {}", route.snapshot.piece.name());
+        }
+        match reader.replay(&route) {
+            Ok(replay) => {
+                let (database, time_ms) = replay.finish();
+                let end_ms = catalog.end_time().map_or(0, Timestamp::as_millisecond);
+                return Ok(Loaded {
+                    highest: database
+                        .last_applied()
+                        .max(catalog.highest().unwrap_or_default()),
+                    database,
+                    time_ms,
+                    end_ms,
+                });
+            }
+            Err(error) if error.object() == Some(&route.snapshot.piece.path) => {
+                first_error.get_or_insert(error);
+            }
+            Err(error) => return Err(first_error.unwrap_or(error)),
         }
     }
-    Ok(last)
+    Err(first_error.unwrap_or_else(|| BackupError::Empty(url.to_owned())))
 }
 
-fn of_server(data: &Path, log: &Path, target: Target) -> Result<State, BackupError> {
-    let mut highest = Zxid::ZERO;
-    for snapshot in snapshots(data)? {
-        highest = highest.max(snapshot.zxid);
-    }
-    let (mut limit, mut first, mut newest) = (None, None, None);
-    for record in transactions(&StdFs, log, Zxid::ZERO, Zxid::from_u64(u64::MAX))? {
-        let (txn, _) = record?;
-        let (zxid, at) = (txn.header.zxid, timestamp(txn.header.time_ms));
-        first = first.or(Some((zxid, at)));
-        newest = Some(at);
-        highest = highest.max(zxid);
-        if matches!(target, Target::Time(until) if at <= until) {
-            limit = Some(zxid);
-        }
-    }
-    let Some((first, at)) = first else {
-        return Err(BackupError::NoLog(data.to_owned()));
-    };
-    match target {
-        Target::Newest => {}
-        Target::Zxid(zxid) if zxid > highest => {
-            let at = newest.unwrap_or(at);
-            return Err(BackupError::TooLate { last: highest, at });
-        }
-        Target::Zxid(zxid) => limit = Some(zxid),
-        Target::Time(_) if limit.is_none() => return Err(BackupError::TooEarly { first, at }),
-        Target::Time(_) => {}
-    }
-    let mut sink = Replay::default();
-    let found = replay(&StdFs, data, log, limit, &mut sink)?;
-    if found.snapshot.is_none() {
-        return Err(BackupError::TooEarly { first, at });
-    }
-    let (database, time_ms) = sink.finish()?;
-    Ok(State {
-        database,
-        time_ms,
-        highest,
-        end_ms: newest.map_or(0, Timestamp::as_millisecond),
-    })
-}
-
-fn of_file(file: &Path, target: Target) -> Result<State, BackupError> {
-    if target != Target::Newest {
-        return Err(BackupError::OneState(file.to_owned()));
-    }
-    let (mut highest, mut end_ms) = (Zxid::ZERO, 0);
-    let end = read_snapshot(file, &mut |_, item| {
-        if let SnapshotItem::Node { stat, .. } = item {
-            let newest = stat.czxid.max(stat.mzxid).max(stat.pzxid);
-            highest = highest.max(Zxid::from_wire(newest.max(0)));
-            end_ms = end_ms.max(stat.mtime);
-        }
-        Ok(())
-    })?;
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let of_digest = end.digest.map(|(zxid, _)| zxid);
-    // Without the log that belongs to it, what it has is all that can be had.
-    let zxid = zxid_in_name(&name).max(end.last_zxid).max(of_digest);
-    let zxid = zxid.unwrap_or(highest);
-    let mut sink = Replay::default();
-    sink.begin(zxid);
-    read_snapshot(file, &mut |_, item| sink.item(item))?;
-    let built = sink.end_snapshot(end.digest);
-    built.map_err(|why| BackupError::damaged(&name, why))?;
-    let (database, time_ms) = sink.finish()?;
-    Ok(State {
-        database,
-        time_ms,
-        highest: highest.max(zxid),
-        end_ms,
-    })
-}
-
-/// Ends what belongs to the past, and writes the state.
-fn write(state: State, to: &Path) -> Result<Restored, BackupError> {
-    let State {
+/// Closes the sessions, raises the epoch, and writes the state.
+fn write(state: Loaded, to: &Path) -> Result<Restored, BackupError> {
+    let Loaded {
         mut database,
         time_ms,
         highest,
@@ -259,20 +212,47 @@ fn write(state: State, to: &Path) -> Result<Restored, BackupError> {
         sessions += usize::from(matches!(txn.body, TxnBody::CloseSession { .. }));
         database.apply(&txn, &mut Vec::new());
     }
-    let (zxid, digest) = (database.last_applied(), database.digest());
-    let mut storage = Storage::open(StdFs, StorageConfig::new(to))?;
-    let found = storage.recover(&mut Replay::default())?;
-    if !found.empty {
-        return Err(BackupError::Occupied(to.to_owned()));
-    }
-    storage.install_snapshot(zxid, database.snapshot(), (zxid, digest))?;
-    storage.write_accepted_epoch(epoch)?;
-    storage.write_current_epoch(epoch)?;
+    install(&database, epoch, to)?;
     Ok(Restored {
         through,
         at: (time_ms > 0).then(|| timestamp(time_ms)),
-        zxid,
+        zxid: database.last_applied(),
         sessions,
         nodes: database.node_count().saturating_sub(1),
     })
+}
+
+/// Writes the files elsewhere and moves the snapshot last, so that no server starts with a part of them.
+fn install(database: &Database, epoch: Epoch, to: &Path) -> Result<(), BackupError> {
+    let dir = to.join(FILES);
+    let failed = |source| BackupError::File {
+        path: dir.clone(),
+        source,
+    };
+    fs::create_dir_all(&dir).map_err(failed)?;
+    let lock = StdFs.lock_dir(&dir);
+    if matches!(lock, Ok(None)) {
+        return Err(StorageError::Locked { path: dir }.into());
+    }
+    if has_data(to)? {
+        return Err(BackupError::Occupied(to.to_owned()));
+    }
+    let staging = dir.join(STAGING);
+    if staging.exists() {
+        fs::remove_dir_all(&staging).map_err(failed)?;
+    }
+    let (zxid, digest) = (database.last_applied(), database.digest());
+    let mut storage = Storage::open(StdFs, StorageConfig::new(&staging))?;
+    storage.recover(&mut Replay::default())?;
+    storage.install_snapshot(zxid, database.snapshot(), (zxid, digest))?;
+    storage.write_accepted_epoch(epoch)?;
+    storage.write_current_epoch(epoch)?;
+    drop(storage);
+    let snapshot = format!("snapshot.{:x}", zxid.as_u64());
+    for name in ["acceptedEpoch", "currentEpoch", &snapshot] {
+        fs::rename(staging.join(FILES).join(name), dir.join(name)).map_err(failed)?;
+        StdFs.sync_dir(&dir).map_err(failed)?;
+    }
+    fs::remove_dir_all(&staging).map_err(failed)?;
+    StdFs.sync_dir(to).map_err(failed)
 }

@@ -1,97 +1,73 @@
-//! Which chains may go.
+//! Decides what has expired. Pure.
 
-use jiff::{SignedDuration, Timestamp};
+use std::collections::HashSet;
 
-use crate::manifest::Chain;
+use jiff::SignedDuration;
 
-/// Chains that go at once: a clock that jumps must not take the whole backup with it.
-const AT_ONCE: usize = 2;
+use crate::catalog::{Catalog, Inventory};
+use crate::format::{
+    BLOCK, JOURNAL, MANIFESTS, Retained, Snapshot, manifest_path, number_of, zxid_of,
+};
+use crate::legacy;
 
-/// How many of the oldest chains nobody needs any more: every moment of the last `keep` can be restored without them.
-pub(crate) fn expired(chains: &[Chain], now: Timestamp, keep: SignedDuration) -> usize {
-    // By the clock of the leaders as well, if it is behind.
-    let newest = chains.iter().map(|c| c.began.max(c.end().1)).max();
-    let now = newest.map_or(now, |newest| newest.min(now));
-    let Ok(until) = now.checked_sub(keep) else {
-        return 0;
+/// The time between two checkpoints counts for at most this fraction of the window. So neither a clock that jumps nor a
+/// long outage expires all of it.
+const STEP_DIVISOR: i32 = 4;
+
+/// Where the backup must begin, so that every moment of the last `keep` can be restored from a snapshot that `is_sound`.
+pub(crate) fn retained(
+    catalog: &Catalog,
+    keep: SignedDuration,
+    is_sound: impl Fn(&Snapshot) -> bool,
+) -> Retained {
+    let mut age = SignedDuration::ZERO;
+    let newer = catalog.checkpoints.iter().rev();
+    let oldest = newer.clone().skip(1).zip(newer).find(|(older, newer)| {
+        let step = newer.time.duration_since(older.time);
+        age = age.saturating_add(step.clamp(SignedDuration::ZERO, keep / STEP_DIVISOR));
+        age >= keep
+    });
+    let Some((oldest, _)) = oldest else {
+        return catalog.retained;
     };
-    // What was proven last is the best that there is.
-    let proven = chains.iter().rposition(|chain| chain.proven.is_some());
-    let followers = chains.iter().skip(1);
-    let gone = followers.take_while(|next| next.began <= until);
-    gone.take(proven.unwrap_or(AT_ONCE).min(AT_ONCE)).count()
+    let mut snapshots = catalog.snapshots.iter();
+    let Some(base) = snapshots.rfind(|s| s.piece.last_zxid <= oldest.zxid && is_sound(s)) else {
+        return catalog.retained;
+    };
+    let zxid = base.piece.first_zxid;
+    let logs = catalog.logs.iter().filter(|log| log.piece.last_zxid > zxid);
+    let record = logs.map(|log| log.record).fold(oldest.record, u64::min);
+    Retained {
+        zxid,
+        record: record - record % BLOCK,
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use zk_wire::Zxid;
-
-    use super::*;
-    use crate::manifest::{FORMAT, Piece, Proof};
-    use crate::tests::at;
-
-    const DAY: i64 = 86_400;
-
-    fn chains(days: &[i64]) -> Vec<Chain> {
-        let chain = |day: &i64| Chain {
-            format: FORMAT,
-            ensemble_id: None,
-            began: at(day * DAY),
-            after_gap: false,
-            snapshot: Piece {
-                name: String::new(),
-                size: 0,
-                plain_size: 0,
-                sha256: String::new(),
-                first_zxid: Zxid::from_u64(day.unsigned_abs()),
-                last_zxid: Zxid::from_u64(day.unsigned_abs()),
-                earliest: at(day * DAY),
-                time: at(day * DAY),
-            },
-            logs: Vec::new(),
-            proven: Some(Proof {
-                zxid: Zxid::ZERO,
-                at: at(0),
-            }),
-            marks: Vec::new(),
-        };
-        days.iter().map(chain).collect()
+/// The stored objects that have expired: manifests, data and the journal, each oldest first. `next` is the number of
+/// the next record.
+pub(crate) fn garbage(catalog: &Catalog, inventory: &Inventory, next: u64) -> [Vec<String>; 3] {
+    let Retained { zxid, record } = catalog.retained;
+    let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
+    let current: HashSet<String> = numbers.map(manifest_path).collect();
+    // A log of format 1 can begin before the oldest snapshot and end after it.
+    let oldest_log = catalog.logs.first().map(|log| &log.piece.path);
+    let has_legacy = catalog.snapshots.iter().any(|s| s.record.is_none()) || record == 0;
+    let (mut manifests, mut data, mut journal) = (Vec::new(), Vec::new(), Vec::new());
+    for path in inventory.keys() {
+        if path.starts_with(JOURNAL) {
+            let is_old = number_of(path).is_some_and(|number| number < record);
+            journal.extend(is_old.then(|| path.clone()));
+        } else if path.starts_with(MANIFESTS) {
+            let is_old = match (number_of(path), legacy::zxid_of_manifest(path)) {
+                (Some(number), _) => number < next && !current.contains(path),
+                (None, Some(first)) => first < zxid,
+                (None, None) => path == legacy::AGENT && !has_legacy,
+            };
+            manifests.extend(is_old.then(|| path.clone()));
+        } else if zxid_of(path).is_some_and(|first| first < zxid) && Some(path) != oldest_log {
+            data.push(path.clone());
+        }
     }
-
-    fn gone(days: &[i64], now: i64) -> usize {
-        expired(
-            &chains(days),
-            at(now * DAY),
-            SignedDuration::from_hours(24 * 3),
-        )
-    }
-
-    #[test]
-    fn what_leads_to_a_moment_that_is_kept_stays() {
-        assert_eq!(gone(&[], 9), 0);
-        assert_eq!(gone(&[1], 9), 0, "the only one");
-        assert_eq!(gone(&[1, 2, 3, 4], 4), 0);
-        assert_eq!(gone(&[1, 2, 3, 4, 5], 5), 1, "day 2 itself is kept");
-        assert_eq!(gone(&[1, 9], 9), 0, "what was between needs the first");
-    }
-
-    #[test]
-    fn a_clock_that_jumps_takes_little() {
-        assert_eq!(gone(&[1, 2, 3, 4], 9000), 0);
-        assert_eq!(gone(&[1, 2, 3, 4, 9000], 9000), 2);
-        assert_eq!(gone(&[1, 2, 3, 4], -9000), 0);
-    }
-
-    #[test]
-    fn the_last_proven_state_stays() {
-        let mut all = chains(&[1, 2, 3, 9]);
-        let gone = |all: &[Chain]| expired(all, at(9 * DAY), SignedDuration::from_hours(24));
-        all[2].proven = None;
-        all[3].proven = None;
-        assert_eq!(gone(&all), 1);
-        all[1].proven = None;
-        assert_eq!(gone(&all), 0);
-        all[0].proven = None;
-        assert_eq!(gone(&all), 2, "nobody here can prove any");
-    }
+    data.sort_by_cached_key(|path| zxid_of(path));
+    [manifests, data, journal]
 }

@@ -1,114 +1,77 @@
-//! A folder in an object store.
+//! A folder in an object store, in which objects are created and deleted, and never replaced.
+//!
+//! Stores differ in what they accept, and nothing but an attempt tells. The client reports HTTP errors as text only.
 
-use std::sync::Arc;
+mod connect;
+mod transfer;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::client::DnsResolver;
-use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{
-    Certificate, ClientOptions, GetResult, ObjectStore, ObjectStoreExt, ObjectStoreScheme, PutMode,
-    RetryConfig, UpdateVersion, WriteMultipart,
-};
-use url::Url;
+use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
+use tracing::info;
 
+pub(crate) use self::transfer::Download;
 use crate::error::BackupError;
 
-/// Whoever calls tries again anyway, and wants to know.
-const RETRY_MAX: Duration = Duration::from_secs(30);
-const RETRIES: usize = 3;
-/// One request: a part of a large file over a slow line.
-const REQUEST_MAX: Duration = Duration::from_secs(120);
-/// Bytes of a part of a large file.
-const PART_LEN: usize = 8 << 20;
-/// Longest manifest that is read, bytes.
-const SMALL_MAX: u64 = 64 << 20;
+/// The longest log object that is read. A single transaction can have 64 MiB.
+pub(crate) const LOG_LEN_MAX: u64 = 128 << 20;
+
+/// The first pause before a transfer is resumed.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// A folder in an object store.
 #[derive(Debug, Clone)]
 pub struct Store {
     url: String,
-    inner: Arc<dyn ObjectStore>,
     folder: Path,
+    plain: Arc<dyn ObjectStore>,
+    /// The same client with checksums in its uploads. S3 Object Lock demands them, and some other stores reject them.
+    pub(crate) with_checksums: Option<Arc<dyn ObjectStore>>,
+    pub(crate) retry_pause: Duration,
+    learned: Arc<Learned>,
 }
 
-/// Builds one kind of store from the address and the variables that it knows.
-macro_rules! from_environment {
-    ($builder:ty, $prefixes:expr, $url:expr, $options:expr) => {{
-        let mut builder = <$builder>::new()
-            .with_client_options($options)
-            .with_retry(retries())
-            .with_url($url.as_str());
-        for (name, value) in std::env::vars() {
-            let known = $prefixes.iter().any(|prefix| name.starts_with(prefix));
-            if let (true, Ok(key)) = (known, name.to_ascii_lowercase().parse()) {
-                builder = builder.with_config(key, value);
-            }
-        }
-        builder
-            .build()
-            .map(|store| Arc::new(store) as Arc<dyn ObjectStore>)
-    }};
+/// The state that all clones of a [`Store`] share.
+#[derive(Debug, Default)]
+struct Learned {
+    needs_checksums: AtomicBool,
+    lacks_conditional_put: AtomicBool,
+    lacks_head: AtomicBool,
+    abandoned: Mutex<Vec<Box<dyn MultipartUpload>>>,
 }
 
-fn retries() -> RetryConfig {
-    RetryConfig {
-        max_retries: RETRIES,
-        retry_timeout: RETRY_MAX,
-        ..RetryConfig::default()
-    }
+/// The outcome of [`Store::create`].
+#[derive(Debug)]
+pub(crate) enum Created {
+    /// The object has the given content.
+    Written,
+    /// The object exists with this other content.
+    Taken(Bytes),
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn is_not_implemented(error: &Error) -> bool {
+    matches!(error, Error::NotImplemented { .. })
+        || error.to_string().contains("501 Not Implemented")
 }
 
 impl Store {
-    /// Prepares to use the folder at an address; asks nobody yet. Credentials and the like are in the environment,
-    /// under the names that `object_store` has for them. Names are resolved by `names`, as a static binary has no
-    /// resolver.
-    ///
-    /// # Errors
-    /// An address or settings that are none.
-    pub fn open(url: &str, names: Arc<dyn DnsResolver>) -> Result<Self, BackupError> {
-        let bad = |why: String| BackupError::Address {
-            url: url.to_owned(),
-            why,
-        };
-        let parsed = Url::parse(url).map_err(|e| bad(e.to_string()))?;
-        let (scheme, folder) = ObjectStoreScheme::parse(&parsed).map_err(|e| bad(e.to_string()))?;
-        // An error says that there is one already.
-        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
-        let inner = match scheme {
-            ObjectStoreScheme::Local => Ok(Arc::new(LocalFileSystem::new().with_fsync(true)) as _),
-            ObjectStoreScheme::AmazonS3 => {
-                from_environment!(AmazonS3Builder, ["AWS_"], parsed, options(names))
-            }
-            ObjectStoreScheme::GoogleCloudStorage => {
-                let prefixes = ["GOOGLE_", "SERVICE_ACCOUNT"];
-                from_environment!(GoogleCloudStorageBuilder, prefixes, parsed, options(names))
-            }
-            ObjectStoreScheme::MicrosoftAzure => {
-                from_environment!(MicrosoftAzureBuilder, ["AZURE_"], parsed, options(names))
-            }
-            ObjectStoreScheme::Memory | ObjectStoreScheme::Http | _ => {
-                return Err(bad(format!("{}:// is not supported", parsed.scheme())));
-            }
-        };
-        let inner = inner.map_err(|source| BackupError::Store {
-            url: url.to_owned(),
-            source,
-        })?;
-        Ok(Self::over(url, inner, folder))
-    }
-
-    /// A folder of a store that is there.
-    pub(crate) fn over(url: &str, inner: Arc<dyn ObjectStore>, folder: Path) -> Self {
+    pub(crate) fn over(url: &str, client: Arc<dyn ObjectStore>, folder: Path) -> Self {
         Self {
             url: url.trim_end_matches('/').to_owned(),
-            inner,
             folder,
+            plain: client,
+            with_checksums: None,
+            retry_pause: RETRY_PAUSE,
+            learned: Arc::default(),
         }
     }
 
@@ -118,132 +81,125 @@ impl Store {
         &self.url
     }
 
+    fn client(&self) -> &dyn ObjectStore {
+        let needed = self.learned.needs_checksums.load(Ordering::Relaxed);
+        let checksummed = self.with_checksums.as_deref().filter(|_| needed);
+        checksummed.unwrap_or(&*self.plain)
+    }
+
     fn path(&self, name: &str) -> Path {
         let parts = name.split('/').map(Into::into);
         self.folder.parts().chain(parts).collect()
     }
 
-    fn failed(&self) -> impl Fn(object_store::Error) -> BackupError + use<> {
+    fn wrap(&self, source: Error) -> BackupError {
         let url = self.url.clone();
-        move |source| BackupError::Store {
-            url: url.clone(),
-            source,
-        }
+        BackupError::Store { url, source }
     }
 
-    /// The names in a folder of this one, with their sizes.
+    /// The paths and sizes of the objects in a subfolder.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, BackupError> {
-        let path = self.path(folder);
-        let found = self.inner.list(Some(&path)).map_ok(|object| {
+        let found = self.client().list(Some(&self.path(folder)));
+        let found = found.map_ok(|object| {
             let name = object.location.filename().unwrap_or_default();
-            (name.to_owned(), object.size)
+            (format!("{folder}/{name}"), object.size)
         });
-        let mut found: Vec<_> = found.try_collect().await.map_err(self.failed())?;
-        found.sort();
-        Ok(found)
+        found.try_collect().await.map_err(|e| self.wrap(e))
     }
 
-    /// A small object with its version; `None`: there is none.
+    pub(crate) async fn exists(&self, path: &str) -> Result<bool, BackupError> {
+        if !self.learned.lacks_head.load(Ordering::Relaxed) {
+            match self.client().head(&self.path(path)).await {
+                Ok(_) => return Ok(true),
+                Err(Error::NotFound { .. }) => return Ok(false),
+                Err(error) if !is_not_implemented(&error) => return Err(self.wrap(error)),
+                Err(_) => self.learned.lacks_head.store(true, Ordering::Relaxed),
+            }
+        }
+        Ok(self.download(path).await?.is_some())
+    }
+
+    /// Reads an object of at most `len_max` bytes; `None` if it does not exist.
     pub(crate) async fn read(
         &self,
-        name: &str,
-    ) -> Result<Option<(Bytes, UpdateVersion)>, BackupError> {
-        let found = match self.inner.get(&self.path(name)).await {
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            other => other.map_err(self.failed())?,
+        path: &str,
+        len_max: u64,
+    ) -> Result<Option<Bytes>, BackupError> {
+        let Some(mut download) = self.download(path).await? else {
+            return Ok(None);
         };
-        if found.meta.size > SMALL_MAX {
-            return Err(BackupError::damaged(name, "it is too long"));
+        if download.size > len_max {
+            return Err(BackupError::damaged(path, "it is too long"));
         }
-        let version = UpdateVersion {
-            e_tag: found.meta.e_tag.clone(),
-            version: found.meta.version.clone(),
-        };
-        let bytes = found.bytes().await.map_err(self.failed())?;
-        Ok(Some((bytes, version)))
-    }
-
-    /// Starts to read an object.
-    pub(crate) async fn get(&self, name: &str) -> Result<GetResult, BackupError> {
-        match self.inner.get(&self.path(name)).await {
-            Err(object_store::Error::NotFound { .. }) => Err(BackupError::Missing {
-                name: name.to_owned(),
-            }),
-            other => other.map_err(self.failed()),
+        let mut bytes = Vec::new();
+        while let Some(chunk) = download.next().await? {
+            bytes.extend_from_slice(&chunk);
         }
+        Ok(Some(bytes.into()))
     }
 
-    /// Writes an object, whole or not at all.
-    pub(crate) async fn write(&self, name: &str, content: Bytes) -> Result<(), BackupError> {
-        let path = self.path(name);
-        let put = self.inner.put(&path, content.into());
-        put.await.map_err(self.failed())?;
-        Ok(())
+    /// Writes an object atomically, unless it exists. Without conditional writes, two agents that check at the same moment
+    /// can both write. The loser notices at its next pass.
+    pub(crate) async fn create(&self, path: &str, content: Bytes) -> Result<Created, BackupError> {
+        let unconditional = &self.learned.lacks_conditional_put;
+        let mut is_taken = false;
+        if !unconditional.load(Ordering::Relaxed) {
+            match self.put(path, &content, PutMode::Create).await {
+                Ok(()) => return Ok(Created::Written),
+                Err(Error::AlreadyExists { .. }) => is_taken = true,
+                // On a volume, a conditional write is a hard link. File systems refuse those with various errors.
+                Err(error) if is_not_implemented(&error) || self.url.starts_with("file:") => {}
+                Err(error) => return Err(self.wrap(error)),
+            }
+        }
+        match self.read(path, LOG_LEN_MAX).await? {
+            // The answer to an earlier attempt was lost.
+            Some(found) if found == content => return Ok(Created::Written),
+            Some(found) => return Ok(Created::Taken(found)),
+            None if is_taken => return Err(BackupError::Conflict { name: path.into() }),
+            None => {}
+        }
+        let written = self.put(path, &content, PutMode::Overwrite).await;
+        written.map_err(|error| self.wrap(error))?;
+        if !unconditional.swap(true, Ordering::Relaxed) {
+            info!(
+                "{} has no conditional writes; checking before each write",
+                self.url
+            );
+        }
+        Ok(Created::Written)
     }
 
-    /// The same if it is still the version that is known, where the store can tell; `None`: it is not.
-    pub(crate) async fn replace(
-        &self,
-        name: &str,
-        content: Bytes,
-        known: Option<UpdateVersion>,
-    ) -> Result<Option<UpdateVersion>, BackupError> {
-        let path = self.path(name);
-        let mode = known.map_or(PutMode::Create, PutMode::Update);
-        let put = |mode: PutMode| {
-            self.inner
-                .put_opts(&path, content.clone().into(), mode.into())
-        };
-        let written = match put(mode).await {
-            Err(object_store::Error::NotImplemented { .. }) => put(PutMode::Overwrite).await,
-            other => other,
-        };
-        match written {
-            Ok(written) => Ok(Some(written.into())),
-            Err(
-                object_store::Error::Precondition { .. }
-                | object_store::Error::AlreadyExists { .. },
-            ) => Ok(None),
-            Err(e) => Err(self.failed()(e)),
+    async fn put(&self, path: &str, content: &Bytes, mode: PutMode) -> object_store::Result<()> {
+        let path = self.path(path);
+        loop {
+            let (payload, options) = (content.clone().into(), mode.clone().into());
+            match self.client().put_opts(&path, payload, options).await {
+                Err(error) if self.enable_checksums_for(&error) => {}
+                other => return other.map(drop),
+            }
         }
     }
 
-    /// Begins to write a large object, which is there once it is finished.
-    pub(crate) async fn upload(&self, name: &str) -> Result<WriteMultipart, BackupError> {
-        let upload = self.inner.put_multipart(&self.path(name)).await;
-        let upload = upload.map_err(self.failed())?;
-        Ok(WriteMultipart::new_with_chunk_size(upload, PART_LEN))
+    /// Switches to uploads with checksums if the error asks for them; returns whether it did.
+    fn enable_checksums_for(&self, error: &Error) -> bool {
+        let text = error.to_string().to_ascii_lowercase();
+        (text.contains("content-md5") || text.contains("x-amz-checksum"))
+            && self.with_checksums.is_some()
+            && !self.learned.needs_checksums.swap(true, Ordering::Relaxed)
     }
 
-    /// An error of such an upload.
-    pub(crate) fn wrap(&self, error: object_store::Error) -> BackupError {
-        self.failed()(error)
-    }
-
-    /// Removes objects; those that are gone already are no error.
-    pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), BackupError> {
-        let paths: Vec<_> = names.iter().map(|name| Ok(self.path(name))).collect();
-        let mut removed = self
-            .inner
-            .delete_stream(futures::stream::iter(paths).boxed());
-        while let Some(outcome) = removed.next().await {
+    /// Deletes objects in order, up to the first error. Missing ones are no error.
+    pub(crate) async fn delete(&self, paths: &[String]) -> Result<(), BackupError> {
+        let paths: Vec<_> = paths.iter().map(|path| Ok(self.path(path))).collect();
+        let paths = futures::stream::iter(paths).boxed();
+        let mut deleted = self.client().delete_stream(paths);
+        while let Some(outcome) = deleted.next().await {
             match outcome {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(e) => return Err(self.failed()(e)),
+                Ok(_) | Err(Error::NotFound { .. }) => {}
+                Err(error) => return Err(self.wrap(error)),
             }
         }
         Ok(())
     }
-}
-
-/// Of the connections to a store.
-fn options(names: Arc<dyn DnsResolver>) -> ClientOptions {
-    let options = ClientOptions::new()
-        .with_dns_resolver(names)
-        .with_timeout(REQUEST_MAX);
-    // The image of the server has no certificates of its own; those of the system count as well.
-    let roots = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
-    roots
-        .filter_map(|root| Certificate::from_der(root).ok())
-        .fold(options, ClientOptions::with_root_certificate)
 }

@@ -1,24 +1,69 @@
-//! Scenarios over the whole crate: a server that writes its files, a store, and bad days.
+//! Tests of the whole crate, with a simulated server and a store that has faults.
 
-mod failing;
+mod agents;
+mod days;
 mod fake;
+mod faulty;
+mod format_1;
+mod model;
 mod restoring;
-mod store_errors;
+mod searching;
+mod stores;
 
+use std::path::Path;
 use std::sync::Arc;
 
-use jiff::Timestamp;
-use object_store::memory::InMemory;
-use object_store::path::Path;
+use age::secrecy::ExposeSecret;
+use zk_core::db::Database;
+use zk_storage::inspect::survey;
+use zk_wire::{Epoch, Zxid};
 
-use crate::Store;
+use crate::{BackupError, Keys, Origin, Reader, Replay, Store, Target, read_state};
 
-/// A moment, in seconds since 1970.
-pub(crate) fn at(seconds: i64) -> Timestamp {
-    Timestamp::from_second(seconds).unwrap()
+fn z(epoch: u32, counter: u32) -> Zxid {
+    Zxid::new(Epoch(epoch), counter)
 }
 
-/// An empty folder.
-pub(crate) fn in_memory() -> Store {
-    Store::over("memory:///b", Arc::new(InMemory::new()), Path::from("b"))
+/// A number from the environment, for the long runs.
+fn scale(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |text| text.parse().unwrap())
+}
+
+/// A new key, as a line of a key file.
+fn new_key() -> String {
+    #[expect(deprecated, reason = "the keys that age-keygen writes")]
+    let key = age::x25519::Identity::generate();
+    key.to_string().expose_secret().to_owned()
+}
+
+/// The keys of a file with these lines; `None` without any.
+fn keys(lines: &[impl AsRef<str>]) -> Option<Arc<Keys>> {
+    let text: Vec<&str> = lines.iter().map(AsRef::as_ref).collect();
+    (!text.is_empty()).then(|| Arc::new(Keys::parse(Path::new("key"), &text.join("\n")).unwrap()))
+}
+
+fn origin(store: &Store) -> Origin {
+    Origin::Backup(Reader::new(store.clone(), None))
+}
+
+/// The last transaction of the state that a target gives.
+async fn restored(store: &Store, target: Target) -> Result<Zxid, BackupError> {
+    Ok(read_state(origin(store), target).await?.last_applied())
+}
+
+/// The messages of `quorate backup verify`.
+async fn faults(reader: &Reader) -> Vec<String> {
+    let mut faults = Vec::new();
+    let note = |verdict: crate::Verdict| faults.extend(verdict.result.err().map(|e| e.to_string()));
+    let failed = crate::verify(reader, note).await.err();
+    faults.extend(failed.map(|e| e.to_string()));
+    faults
+}
+
+/// The state that a server would start with.
+fn load(dir: &Path) -> Database {
+    let mut replay = Replay::default();
+    survey(dir, dir, &mut replay).unwrap();
+    replay.check().unwrap();
+    replay.finish().0
 }

@@ -1,58 +1,159 @@
-//! Files on their way into a backup.
+//! Uploads logs and snapshots.
 
 use std::io::{self, Write};
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
-use tracing::{debug, warn};
-use zk_storage::inspect::{SnapshotFile, read_snapshot};
+use zk_core::db::Database;
 use zk_wire::Zxid;
-use zk_wire::snapshot::SnapshotItem;
 
+use crate::download::decode_log;
 use crate::error::BackupError;
+use crate::format::{EXTRA, FILES, Piece, sha256, to_hex};
 use crate::keys::{Keys, SUFFIX};
-use crate::manifest::{FILES, MARKS, Mark, Piece};
-use crate::source::hex;
-use crate::store::Store;
-use crate::tail::Part;
+use crate::server_dir::Batch;
+use crate::store::{Created, Store};
 
-/// Parts of a snapshot that are sent at once.
-const PARTS: usize = 4;
-/// Bytes that are read of it at once.
-const CHUNK_LEN: usize = 256 << 10;
-/// Chunks that wait to be sent.
-const CHUNKS: usize = 16;
+/// The size of each part of a multipart upload but the last. S3 allows 10,000 parts, so a snapshot can have 80 GiB.
+const PART_LEN: usize = 8 << 20;
 
-/// Uploads a part of the log.
-pub(crate) async fn log(
-    store: &Store,
-    keys: Option<&Arc<Keys>>,
-    part: Part,
-) -> Result<Piece, BackupError> {
-    let plain_size = part.bytes.len() as u64;
-    let mut name = format!("log.{:x}", part.first.as_u64());
-    let mut bytes = part.bytes;
-    if let Some(keys) = keys {
-        name.push_str(SUFFIX);
-        let sealed = seal(keys, &bytes);
-        bytes = sealed.map_err(|e| BackupError::of_io(&name, e))?;
+/// Where a log object may go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Placement {
+    /// Into `version-2`. An object that a killed agent left there is adopted if it has the first of the transactions.
+    Append,
+    /// Into `version-2` if the name is free.
+    Replace,
+    /// Into `extra`, because `version-2` lacks the log before it.
+    Aside,
+}
+
+/// Writes the data objects of one agent.
+#[derive(Debug)]
+pub(crate) struct Uploader {
+    pub(crate) store: Store,
+    pub(crate) keys: Option<Arc<Keys>>,
+    /// With `displaced`, makes the names in `extra` unique.
+    process: String,
+    displaced: u64,
+}
+
+impl Uploader {
+    pub(crate) fn new(store: Store, keys: Option<Arc<Keys>>, process: String) -> Self {
+        Self {
+            store,
+            keys,
+            process,
+            displaced: 0,
+        }
     }
-    let piece = Piece {
-        size: bytes.len() as u64,
-        plain_size,
-        sha256: hex(&Sha256::digest(&bytes)),
-        first_zxid: part.first,
-        last_zxid: part.last,
-        earliest: part.earliest,
-        time: part.time,
-        name,
-    };
-    store.write(&piece.path(), bytes.into()).await?;
-    Ok(piece)
+
+    fn name(&self, kind: &str, zxid: Zxid) -> String {
+        let suffix = if self.keys.is_some() { SUFFIX } else { "" };
+        format!("{kind}.{:x}{suffix}", zxid.as_u64())
+    }
+
+    fn extra_path(&mut self, name: &str) -> String {
+        self.displaced += 1;
+        format!("{EXTRA}/{}-{}_{name}", self.process, self.displaced)
+    }
+
+    /// Uploads a batch. Returns the object, and the batch or its first part that the object has.
+    pub(crate) async fn log(
+        &mut self,
+        batch: Batch,
+        placement: Placement,
+    ) -> Result<(Piece, Batch), BackupError> {
+        let name = self.name("log", batch.first);
+        let stored = match &self.keys {
+            Some(keys) => seal(keys, &batch.bytes).map_err(|e| BackupError::of_io(&name, e))?,
+            None => batch.bytes.clone(),
+        };
+        let (path, stored) = (format!("{FILES}/{name}"), Bytes::from(stored));
+        if placement != Placement::Aside {
+            let Created::Taken(found) = self.store.create(&path, stored.clone()).await? else {
+                return Ok((describe(path, &stored, &batch), batch));
+            };
+            let records = decode_log(self.keys.as_deref(), &path, found.clone());
+            let orphan = records.ok().and_then(Batch::of);
+            let is_prefix = |orphan: &Batch| batch.bytes.starts_with(&orphan.bytes);
+            if let Some(orphan) = orphan.filter(|o| placement == Placement::Append && is_prefix(o))
+            {
+                return Ok((describe(path, &found, &orphan), orphan));
+            }
+        }
+        let path = self.extra_path(&name);
+        self.create_new(&path, stored.clone()).await?;
+        Ok((describe(path, &stored, &batch), batch))
+    }
+
+    async fn create_new(&self, path: &str, content: Bytes) -> Result<(), BackupError> {
+        match self.store.create(path, content).await? {
+            Created::Written => Ok(()),
+            Created::Taken(_) => Err(BackupError::Conflict { name: path.into() }),
+        }
+    }
+
+    /// Serializes a state while it is uploaded.
+    pub(crate) async fn snapshot(&mut self, state: Database) -> Result<Piece, BackupError> {
+        let zxid = state.last_applied();
+        let name = self.name("snapshot", zxid);
+        let mut path = format!("{FILES}/{name}");
+        if self.store.exists(&path).await? {
+            path = self.extra_path(&name);
+        }
+        let (sender, mut parts) = mpsc::channel(1);
+        let keys = self.keys.clone();
+        let writing =
+            tokio::task::spawn_blocking(move || serialize(&state, keys.as_deref(), sender));
+        let (mut size, mut sum, mut upload) = (0, Sha256::new(), None);
+        // The last part is the only short one, and stays here.
+        let mut last = Bytes::new();
+        while let Some(part) = parts.recv().await {
+            size += part.len() as u64;
+            sum.update(&part);
+            if part.len() < PART_LEN {
+                last = part;
+                continue;
+            }
+            let upload = match &mut upload {
+                Some(upload) => upload,
+                none => none.insert(self.store.upload(&path).await?),
+            };
+            upload.put(part).await?;
+        }
+        let plain_size = writing.await?.map_err(|e| BackupError::of_io(&path, e))?;
+        match upload {
+            None => self.create_new(&path, last).await?,
+            Some(mut upload) => {
+                if !last.is_empty() {
+                    upload.put(last).await?;
+                }
+                upload.finish().await?;
+            }
+        }
+        Ok(Piece {
+            path,
+            size,
+            plain_size,
+            sha256: Some(to_hex(&sum.finalize())),
+            first_zxid: zxid,
+            last_zxid: zxid,
+        })
+    }
+}
+
+fn describe(path: String, stored: &[u8], batch: &Batch) -> Piece {
+    Piece {
+        path,
+        size: stored.len() as u64,
+        plain_size: batch.bytes.len() as u64,
+        sha256: Some(sha256(stored)),
+        first_zxid: batch.first,
+        last_zxid: batch.last,
+    }
 }
 
 fn seal(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
@@ -61,166 +162,50 @@ fn seal(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
     to.finish()
 }
 
-/// What a snapshot holds, as far as a backup wants to know.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Content {
-    /// The last transaction that may be in it.
-    pub(crate) last: Zxid,
-    /// Of its oldest nodes.
-    pub(crate) marks: Vec<Mark>,
-    /// Whether it has one of the nodes that were looked for.
-    pub(crate) has_known: bool,
-}
-
-/// Reads and checks a snapshot of a server; looks for nodes that are `known`.
-fn examine(snapshot: &SnapshotFile, known: &[Mark]) -> Result<Content, BackupError> {
-    let (mut marks, mut has_known) = (Vec::new(), false);
-    let end = read_snapshot(&snapshot.path, &mut |_, item| {
-        if let SnapshotItem::Node { stat, .. } = item
-            && stat.czxid > 0
-        {
-            let mark = Mark {
-                czxid: stat.czxid,
-                ctime: stat.ctime,
-            };
-            has_known |= known.contains(&mark);
-            if marks.len() < MARKS || marks.last().is_some_and(|last| mark < *last) {
-                let at = marks.partition_point(|other| *other < mark);
-                marks.insert(at, mark);
-                marks.truncate(MARKS);
-            }
-        }
-        Ok(())
-    })?;
-    let of_digest = end.digest.map(|(zxid, _)| zxid);
-    let last = end.last_zxid.max(of_digest).max(Some(snapshot.zxid));
-    Ok(Content {
-        last: last.unwrap_or_default(),
-        marks,
-        has_known,
-    })
-}
-
-/// The first snapshot that is whole and has nothing later than `through`.
-pub(crate) fn usable(
-    snapshots: impl Iterator<Item = SnapshotFile>,
-    known: &[Mark],
-    through: Zxid,
-) -> Result<Option<(SnapshotFile, Content)>, BackupError> {
-    for snapshot in snapshots.filter(|s| s.zxid <= through && (s.complete || s.compressed)) {
-        match examine(&snapshot, known) {
-            Ok(content) if content.last <= through => return Ok(Some((snapshot, content))),
-            Ok(_) => {}
-            Err(BackupError::Storage(e)) if e.is_damage() => {
-                warn!("{e}; looking for an older snapshot");
-            }
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(None)
-}
-
-/// Uploads a snapshot file as it is, piece by piece.
-pub(crate) async fn snapshot(
-    store: &Store,
-    keys: Option<&Arc<Keys>>,
-    snapshot: &SnapshotFile,
-    content: &Content,
-) -> Result<Piece, BackupError> {
-    let file = snapshot.path.file_name().unwrap_or_default();
-    let mut name = file.to_string_lossy().into_owned();
-    if keys.is_some() {
-        name.push_str(SUFFIX);
-    }
-    let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    let (path, keys) = (snapshot.path.clone(), keys.cloned());
-    let reading = tokio::task::spawn_blocking(move || read(&path, keys.as_deref(), sender));
-    let mut upload = store.upload(&format!("{FILES}/{name}")).await?;
-    let (mut size, mut sum) = (0, Sha256::new());
-    while let Some(chunk) = chunks.recv().await {
-        let chunk: Bytes = chunk;
-        size += chunk.len() as u64;
-        sum.update(&chunk);
-        if let Err(e) = upload.wait_for_capacity(PARTS).await {
-            return Err(given_up(store, upload, store.wrap(e)).await);
-        }
-        upload.put(chunk);
-    }
-    let (plain_size, time) = match reading.await? {
-        Ok(read) => read,
-        Err(source) => {
-            let path = snapshot.path.clone();
-            return Err(given_up(store, upload, BackupError::File { path, source }).await);
-        }
-    };
-    upload.finish().await.map_err(|e| store.wrap(e))?;
-    Ok(Piece {
-        name,
-        size,
-        plain_size,
-        sha256: hex(&sum.finalize()),
-        first_zxid: snapshot.zxid,
-        last_zxid: content.last,
-        earliest: time,
-        time,
-    })
-}
-
-/// Removes what was sent of a file that does not come to its end.
-async fn given_up(
-    store: &Store,
-    upload: object_store::WriteMultipart,
-    why: BackupError,
-) -> BackupError {
-    if let Err(e) = upload.abort().await {
-        debug!("{}: an unfinished upload stays: {e}", store.url());
-    }
-    why
-}
-
-/// Reads a file and sends it in chunks, encrypted where there are keys; gives its length and when it was written.
-fn read(path: &Path, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> io::Result<(u64, Timestamp)> {
-    let mut file = zk_storage::open_snapshot(path)?;
-    let written = file.metadata()?.modified()?;
-    let time = Timestamp::try_from(written).map_err(io::Error::other)?;
-    let mut to = Chunks {
+/// Sends the snapshot file of a state in parts; returns its length without encryption.
+fn serialize(state: &Database, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> io::Result<u64> {
+    let mut to = Parts {
         to,
-        chunk: Vec::with_capacity(CHUNK_LEN),
+        part: Vec::new(),
     };
+    let (body, zxid, digest) = (state.snapshot(), state.last_applied(), state.digest());
     let len = match keys {
-        None => io::copy(&mut file, &mut to)?,
+        None => zk_storage::snapshot_file(&mut to, body, zxid, digest)?,
         Some(keys) => {
             let mut sealed = keys.encrypt(to)?;
-            let len = io::copy(&mut file, &mut sealed)?;
+            let len = zk_storage::snapshot_file(&mut sealed, body, zxid, digest)?;
             to = sealed.finish()?;
             len
         }
     };
-    to.flush()?;
-    Ok((len, time))
+    to.send()?;
+    Ok(len)
 }
 
-/// Gathers what is written into chunks.
-struct Chunks {
+/// Cuts what is written into parts of equal size, which some stores demand.
+struct Parts {
     to: mpsc::Sender<Bytes>,
-    chunk: Vec<u8>,
+    part: Vec<u8>,
 }
 
-impl Write for Chunks {
+impl Parts {
+    fn send(&mut self) -> io::Result<()> {
+        let sent = self.to.blocking_send(std::mem::take(&mut self.part).into());
+        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
+
+impl Write for Parts {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.chunk.extend_from_slice(bytes);
-        if self.chunk.len() >= CHUNK_LEN {
-            self.flush()?;
+        let (fitting, _) = bytes.split_at(bytes.len().min(PART_LEN - self.part.len()));
+        self.part.extend_from_slice(fitting);
+        if self.part.len() == PART_LEN {
+            self.send()?;
         }
-        Ok(bytes.len())
+        Ok(fitting.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.chunk.is_empty() {
-            return Ok(());
-        }
-        let chunk = std::mem::replace(&mut self.chunk, Vec::with_capacity(CHUNK_LEN));
-        let sent = self.to.blocking_send(chunk.into());
-        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+        Ok(())
     }
 }

@@ -20,6 +20,7 @@ pub mod script;
 pub mod shell;
 pub mod stat;
 pub mod terminal;
+pub mod time;
 pub mod verbs;
 
 use std::io::{self, IsTerminal};

@@ -2,8 +2,10 @@
 
 mod agent;
 mod arguments;
+mod history;
 mod names;
 mod page;
+mod progress;
 mod restore;
 mod server;
 mod subtree;
@@ -12,13 +14,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
-use quorate_backup::{BackupError, Catalog, Chain, Keys, Store, prove};
+use quorate_backup::{BackupError, Catalog, Chain, Keys, Reader, Start, Store, Verdict};
 use thiserror::Error;
 
 pub use agent::RunArguments;
+pub use history::HistoryArguments;
 pub use restore::RestoreArguments;
 
-use crate::lifecycle::shutdown::exit_code;
+use crate::lifecycle::shutdown::{self, exit_code};
 use quorate_cli::terminal::{self, Shape};
 
 /// What to do with a backup.
@@ -33,6 +36,8 @@ pub enum Backup {
     },
     /// Read a whole backup, and check that it can be restored
     Verify(VerifyArguments),
+    /// Print when a node or its subtree was changed, and by which session
+    History(HistoryArguments),
 }
 
 /// Which backup to check.
@@ -56,6 +61,12 @@ enum Failure {
     System(#[from] std::io::Error),
     #[error("{0}")]
     Storage(#[from] zk_storage::StorageError),
+    #[error("{0} parts of the backup cannot be restored")]
+    Unverified(usize),
+    #[error("interrupted before the end; run the same command again")]
+    Interrupted,
+    #[error("{0}; nothing was changed, so run the same command again")]
+    Download(BackupError),
 }
 
 /// Carries out a command; gives the exit code.
@@ -66,6 +77,7 @@ pub fn run(what: Backup) -> i32 {
             Backup::Run(arguments) => agent::run(arguments).await,
             Backup::List { url } => list(&url).await,
             Backup::Verify(arguments) => verify(arguments).await,
+            Backup::History(arguments) => history::run(arguments).await,
         }
     })
 }
@@ -106,9 +118,28 @@ fn keys(file: Option<&PathBuf>) -> Result<Option<Arc<Keys>>, BackupError> {
     Ok(keys.map(Arc::new))
 }
 
+/// Read access that shows its progress.
+fn reader(url: &str, key_file: Option<&PathBuf>) -> Result<Reader, BackupError> {
+    Ok(Reader {
+        store: open(url)?,
+        keys: keys(key_file)?,
+        progress: Arc::new(progress::Bar::default()),
+    })
+}
+
+/// Gives up the work at SIGINT or SIGTERM.
+async fn until_interrupted<T>(
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        done = work => done,
+        signal = shutdown::requested() => Err(signal.map_or_else(Failure::from, |()| Failure::Interrupted)),
+    }
+}
+
 async fn read(store: &Store) -> Result<Catalog, BackupError> {
     let catalog = Catalog::read(store).await?;
-    match catalog.chains.is_empty() {
+    match catalog.newest_snapshot().is_none() {
         true => Err(BackupError::Empty(store.url().to_owned())),
         false => Ok(catalog),
     }
@@ -118,48 +149,62 @@ fn print(line: &str) {
     terminal::put(&mut std::io::stdout().lock(), line, Shape::Lines);
 }
 
-/// One line for each snapshot, with what can be restored from it on.
+/// Prints one line for each snapshot with its logs, and the recovery point.
 async fn list(url: &str) -> Result<(), Failure> {
     let catalog = read(&open(url)?).await?;
-    for chain in &catalog.chains {
+    for chain in catalog.chains() {
         print(&line(chain));
     }
-    if let Some(until) = catalog.complete_until {
+    if let Some((until, _)) = catalog.recovery_point() {
         print(&format!("complete until {until}"));
     }
     Ok(())
 }
 
-fn line(chain: &Chain) -> String {
-    let snapshot = &chain.snapshot;
-    let (last, at) = chain.end();
-    let files = std::iter::once(snapshot).chain(&chain.logs);
-    let bytes: u64 = files.map(|file| file.size).sum();
-    let proven = match &chain.proven {
-        Some(proof) => format!("proven at {}", proof.at),
+fn line(chain: Chain<'_>) -> String {
+    let snapshot = chain.snapshot;
+    let time = chain.logs.last().map_or(snapshot.uploaded, |log| log.time);
+    let logs: u64 = chain.logs.iter().map(|log| log.piece.size).sum();
+    let mut notes = vec![match snapshot.proven {
+        Some(at) => format!("proven at {at}"),
         None => "not proven yet".to_owned(),
-    };
-    let gap = if chain.after_gap {
-        "begins with"
-    } else {
-        "goes on with"
-    };
+    }];
+    let (history, is_first) = (&snapshot.history, snapshot.start != Start::Continued);
+    if is_first && !history.id.is_empty() {
+        notes.push(format!("history {}", history.id));
+    }
+    if snapshot.start == Start::Fork {
+        notes.push("forked by a restore".to_owned());
+    }
+    if !snapshot.recipients.is_empty() {
+        notes.push(format!("encrypted for {}", snapshot.recipients.join(" ")));
+    }
     format!(
-        "{gap} {} of {}, up to {last} of {at}, {} logs, {bytes} bytes, {proven}",
-        snapshot.name,
-        snapshot.time,
-        chain.logs.len()
+        "{} with {} of {}, up to {} of {time}, {} logs, {} bytes, {}",
+        if is_first { "begins" } else { "goes on" },
+        snapshot.piece.name(),
+        snapshot.uploaded,
+        chain.end(),
+        chain.logs.len(),
+        snapshot.piece.size + logs,
+        notes.join(", ")
     )
 }
 
-/// Reads everything; the first damage ends it.
+/// Reads everything, and names each fault.
 async fn verify(arguments: VerifyArguments) -> Result<(), Failure> {
-    let store = open(&arguments.url)?;
-    let keys = keys(arguments.key_file.as_ref())?;
-    for chain in read(&store).await?.chains {
-        let name = chain.snapshot.name.clone();
-        let proof = prove(store.clone(), keys.clone(), chain).await?;
-        print(&format!("{name}: all is well up to {}", proof.zxid));
+    let reader = reader(&arguments.url, arguments.key_file.as_ref())?;
+    let mut faults = 0;
+    quorate_backup::verify(&reader, |Verdict { name, result }| match result {
+        Ok(zxid) => print(&format!("{name}: all is well up to {zxid}")),
+        Err(error) => {
+            faults += 1;
+            eprintln!("{name}: {error}");
+        }
+    })
+    .await?;
+    match faults {
+        0 => Ok(()),
+        _ => Err(Failure::Unverified(faults)),
     }
-    Ok(())
 }

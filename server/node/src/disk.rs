@@ -15,9 +15,9 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use zk_core::db::{Entry, Recovery};
-use zk_core::{DiskOp, DiskSeq, LinkId};
+use zk_core::{Database, DiskOp, DiskSeq, LinkId};
 use zk_wire::Zxid;
 
 pub use open::{OpenError, Opened, lock, read};
@@ -46,13 +46,32 @@ pub struct DiskQueue {
     reported: Notify,
 }
 
-/// An operation that waits.
+/// The result of a snapshot that an operator has asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Saved {
+    /// The file of this state is durable.
+    Written {
+        /// The zxid in its name.
+        zxid: Zxid,
+        /// Its length.
+        len: u64,
+    },
+    /// Another snapshot was being written, or a leader has replaced the state.
+    Skipped,
+}
+
+/// Work for the storage thread.
 #[derive(Debug)]
-struct Job {
-    seq: DiskSeq,
-    op: DiskOp,
-    /// Since the start of the process.
-    since: Duration,
+enum Job {
+    /// An operation of the core.
+    Op {
+        seq: DiskSeq,
+        op: DiskOp,
+        /// When it was queued, since the start of the process.
+        since: Duration,
+    },
+    /// A snapshot that an operator has asked for.
+    Save(Box<Database>, oneshot::Sender<Saved>),
 }
 
 #[derive(Debug, Default)]
@@ -70,7 +89,13 @@ impl DiskQueue {
 
     /// Adds an operation; [`DiskQueue::flush`] makes it known.
     pub fn push(&self, seq: DiskSeq, op: DiskOp, since: Duration) {
-        self.lock().ops.push_back(Job { seq, op, since });
+        self.lock().ops.push_back(Job::Op { seq, op, since });
+    }
+
+    /// Has a snapshot written after the operations that are queued.
+    pub fn save(&self, state: Database, reply: oneshot::Sender<Saved>) {
+        self.lock().ops.push_back(Job::Save(Box::new(state), reply));
+        self.flush();
     }
 
     /// Wakes the storage thread if there is work.

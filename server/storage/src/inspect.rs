@@ -9,6 +9,7 @@ mod log;
 mod replay;
 mod survey;
 
+use std::io::{self, Read};
 use std::path::Path;
 
 use zk_wire::Zxid;
@@ -16,9 +17,11 @@ use zk_wire::snapshot::SnapshotItem;
 
 use crate::error::StorageError;
 use crate::fs::StdFs;
+use crate::snapshot::compressed::Compression;
 use crate::snapshot::reader;
 
-pub use log::{LogEnd, RawLog, RawRecord, encode_record, file_header, judge_log};
+pub use crate::txnlog::format::follows;
+pub use log::{LogEnd, RawLog, RawRecord, decode_log, encode_record, file_header, judge_log};
 pub use replay::{Replayed, has_data, replay, snapshots, transactions, version_dir, zxid_in_name};
 pub use survey::{LogFile, SnapshotFile, Survey, survey};
 
@@ -40,12 +43,33 @@ pub fn read_snapshot(
     path: &Path,
     item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
 ) -> Result<SnapshotEnd, StorageError> {
-    let name = path.file_name().and_then(|name| name.to_str());
-    let named = name.and_then(crate::snapshot::format::parse_name);
-    let compression = named.and_then(|name| name.compression);
-    let trailer = reader::read_at(&StdFs, path, compression, item)?;
-    Ok(SnapshotEnd {
-        digest: trailer.digest,
-        last_zxid: trailer.last_zxid,
-    })
+    Ok(reader::read_at(&StdFs, path, compression_of(path), item)?.into())
+}
+
+/// The same from a stream of `len` bytes with the name `path`. A compressed one is opened twice.
+///
+/// # Errors
+/// As [`read_snapshot`].
+pub fn read_snapshot_stream<R: Read>(
+    path: &Path,
+    len: u64,
+    open: impl Fn() -> io::Result<R>,
+    item: &mut dyn FnMut(SnapshotItem) -> Result<(), String>,
+) -> Result<SnapshotEnd, StorageError> {
+    let item = &mut |_, next| item(next);
+    Ok(reader::read_stream(path, compression_of(path), len, open, item)?.into())
+}
+
+fn compression_of(path: &Path) -> Option<Compression> {
+    let name = path.file_name()?.to_str()?;
+    crate::snapshot::format::parse_name(name)?.compression
+}
+
+impl From<reader::Trailer> for SnapshotEnd {
+    fn from(trailer: reader::Trailer) -> Self {
+        Self {
+            digest: trailer.digest,
+            last_zxid: trailer.last_zxid,
+        }
+    }
 }

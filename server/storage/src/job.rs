@@ -68,6 +68,12 @@ impl<F: Fs> SnapshotJob<F> {
         self.sections.last_zxid
     }
 
+    /// The file that [`SnapshotJob::run`] writes.
+    #[must_use]
+    pub fn path(&self) -> PathBuf {
+        format::path(&self.dirs.snap, self.zxid())
+    }
+
     /// Writes the snapshot, durably, then purges. At most one job may run at a time.
     ///
     /// # Errors

@@ -82,6 +82,24 @@ fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
     let counts = format!("{} added, 0 changed, 0 removed", NODES + 3);
     let preview = plugin(bench, &[&restore[..], &["--dry-run"]].concat())?;
     ensure!(preview.contains(&counts), "{preview}");
+    let history = plugin(
+        bench,
+        &[
+            "backup",
+            "history",
+            "shop",
+            "/orders",
+            "--since",
+            "1 hour ago",
+        ],
+    )?;
+    ensure!(history.contains("delete  /orders\n"), "{history}");
+    // Another session has emptied the queue.
+    let undo = plugin(
+        bench,
+        &["restore", "shop", "/orders", "--before-delete", "--dry-run"],
+    )?;
+    ensure!(undo.contains(" 3 added"), "{undo}");
     let began = Instant::now();
     let done = plugin(bench, &[&restore[..], &["--yes"]].concat())?;
     let (took, gap) = (began.elapsed(), load.longest_gap_since(began));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, EnvFromSource, KeyToPath, PersistentVolumeClaimVolumeSource,
+    Container, ContainerPort, EnvFromSource, EnvVar, KeyToPath, PersistentVolumeClaimVolumeSource,
     SecretEnvSource, SecretVolumeSource, Volume, VolumeMount,
 };
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
@@ -181,11 +181,10 @@ fn restorer(ensemble: &ValidatedEnsemble, origin: &Origin) -> Container {
         None => None,
     };
     words.extend(at.iter().flatten().map(String::as_str));
-    Container {
-        name: RESTORE_CONTAINER.to_owned(),
-        env: Some(vec![pod_name("QUORATE_POD_NAME")]),
-        ..container(ensemble, &origin.store, &words, true)
-    }
+    let mut container = container(ensemble, &origin.store, &words, true);
+    RESTORE_CONTAINER.clone_into(&mut container.name);
+    (container.env.get_or_insert_default()).push(pod_name("QUORATE_POD_NAME"));
+    container
 }
 
 /// A container with the program of the servers and access to the store. It reads whole trees, and so it may use what a
@@ -205,6 +204,14 @@ fn container(
         image: Some(ensemble.image.clone()),
         image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args),
+        // The webhook of EKS adds the cluster's region unless `env` has one, and `env` overrides `envFrom`.
+        env: store.region.as_ref().map(|region| {
+            vec![EnvVar {
+                name: "AWS_REGION".to_owned(),
+                value: Some(region.clone()),
+                value_from: None,
+            }]
+        }),
         env_from: store.credentials.as_ref().map(|secret| {
             vec![EnvFromSource {
                 secret_ref: Some(SecretEnvSource {

@@ -21,6 +21,8 @@ const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
 pub struct Store {
     /// Where it is.
     pub place: Place,
+    /// The region of an S3 bucket.
+    pub region: Option<String>,
     /// Secret with environment variables.
     pub credentials: Option<String>,
     /// Service account with an identity of the cloud.
@@ -99,6 +101,7 @@ impl BackupSpec {
         Ok(Self {
             store: Store {
                 place: place(&spec.url, &spec.volume)?,
+                region: region(&spec.region)?,
                 credentials: consenting(&spec.credentials_secret_name)?,
                 service_account: consenting(&spec.service_account_name)?,
                 key: consenting(&spec.encryption_key_secret_name)?,
@@ -126,6 +129,7 @@ impl Origin {
         Ok(Self {
             store: Store {
                 place: place(&spec.url, &spec.volume)?,
+                region: region(&spec.region)?,
                 credentials: consenting(&spec.credentials_secret_name)?,
                 service_account: consenting(&spec.service_account_name)?,
                 key: consenting(&spec.encryption_key_secret_name)?,
@@ -168,6 +172,17 @@ fn place(url: &Option<String>, volume: &Option<BackupVolume>) -> Result<Place, I
         (Some(url), _) => Err(InvalidSpec::Backup("url", url.clone())),
         (None, Some(volume)) => Err(InvalidSpec::Backup("volume.path", volume.path.clone())),
         (None, None) => Err(InvalidSpec::Backup("url", String::new())),
+    }
+}
+
+/// Kubernetes would expand `$(NAME)` in it, from the Secret.
+fn region(region: &Option<String>) -> Result<Option<String>, InvalidSpec> {
+    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
+    match region {
+        Some(text) if !text.bytes().all(is_plain) => {
+            Err(InvalidSpec::Backup("region", text.clone()))
+        }
+        region => Ok(region.clone()),
     }
 }
 

@@ -1,16 +1,17 @@
-//! What comes back is what was there.
+//! The data directory that a restore writes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use zk_core::db::Database;
-use zk_storage::inspect::{judge_log, survey};
-use zk_wire::{Epoch, Zxid};
+use zk_storage::inspect::judge_log;
+use zk_wire::Epoch;
+use zk_wire::txn::{CreateKind, TxnBody};
 
-use super::fake::{Fake, until};
-use super::{at, in_memory};
-use crate::replay::Replay;
-use crate::{Origin, Restored, Store, Target, restore};
+use super::fake::{DAY_MS, Fake, SESSION, create};
+use super::faulty::Faulty;
+use super::{load, origin, z};
+use crate::{BackupError, Origin, Restored, Store, Target, restore};
 
 /// All files below a directory.
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -23,49 +24,28 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 async fn back(store: &Store, target: Target, to: &Path) -> (Restored, Database) {
-    let restored = restore(Origin::Backup(store.clone(), None), target, to)
-        .await
-        .unwrap();
-    (restored, load(to))
-}
-
-/// What a server would start with.
-fn load(dir: &Path) -> Database {
-    let mut replay = Replay::default();
-    survey(dir, dir, &mut replay).unwrap();
-    replay.finish().unwrap().0
+    (restore(origin(store), target, to).await.unwrap(), load(to))
 }
 
 #[tokio::test]
 async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
-    let store = in_memory();
-    let mut server = Fake::new(0);
-    let mut agent = server.agent(&store).await.unwrap();
-    let mut digests = Vec::new();
+    let (mut fake, store) = (Fake::new(0), Faulty::default().store());
+    let mut agent = fake.agent(&store).await;
+    let mut states = Vec::new();
     for counter in 1..=12 {
-        server.write(1, counter..=counter);
-        digests.push(server.db.digest());
+        fake.write(1);
+        states.push((fake.committed, fake.now(), fake.db.digest()));
         if counter % 3 == 0 {
-            agent.pass(&until(server.last())).await.unwrap();
-        }
-        if counter % 5 == 0 {
-            server.snapshot();
+            fake.now_ms += DAY_MS / 2;
+            fake.back_up(&mut agent).await;
         }
     }
     let dir = tempfile::tempdir().unwrap();
-    for (counter, digest) in (1..).zip(&digests) {
-        let zxid = Zxid::new(Epoch(1), counter);
-        for (how, target) in [
-            ("zxid", Target::Zxid(zxid)),
-            ("time", Target::Time(at(counter.into()))),
-        ] {
-            let to = dir.path().join(format!("{how}-{counter}"));
-            let (restored, db) = back(&store, target, &to).await;
-            assert_eq!(
-                (restored.through, db.digest()),
-                (zxid, *digest),
-                "{how} {counter}"
-            );
+    for (zxid, time, digest) in states {
+        for (how, target) in [("zxid", Target::Zxid(zxid)), ("time", Target::Time(time))] {
+            let (restored, db) =
+                back(&store, target, &dir.path().join(format!("{how}-{zxid}"))).await;
+            assert_eq!((restored.through, db.digest()), (zxid, digest), "{how}");
             assert_eq!(db.last_applied().epoch(), Epoch(1 + 65_536));
         }
     }
@@ -81,36 +61,58 @@ async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
 }
 
 #[tokio::test]
-async fn who_held_a_lock_learns_that_it_is_gone() {
-    let store = in_memory();
-    let mut server = Fake::new(0);
-    let mut agent = server.agent(&store).await.unwrap();
-    server.write(1, 1..=4);
-    server.lock(1, 5);
-    agent.pass(&until(server.last())).await.unwrap();
+async fn a_restore_closes_sessions_and_frees_their_locks() {
+    let (mut fake, store) = (Fake::new(0), Faulty::default().store());
+    let mut agent = fake.agent(&store).await;
+    fake.write(4);
+    fake.commit(SESSION, TxnBody::CreateSession { timeout_ms: 4000 });
+    fake.commit(SESSION, create("/lock", CreateKind::Ephemeral, 0));
+    fake.back_up(&mut agent).await;
     let dir = tempfile::tempdir().unwrap();
     let (restored, db) = back(&store, Target::Newest, &dir.path().join("a")).await;
     assert_eq!(restored.sessions, 1);
     assert_eq!((db.session_count(), db.ephemeral_count()), (0, 0));
-    assert_eq!(db.node_count() + 1, server.db.node_count());
-    // The same from the files of the server itself, and from its snapshot alone.
-    server.snapshot();
-    server.write(1, 7..=7);
-    let path = server.path();
-    let from = Origin::Server(path.clone(), path.clone());
-    let newest = restore(from, Target::Newest, &dir.path().join("b"))
+    assert_eq!(db.node_count() + 1, fake.db.node_count());
+    // The same from the server's files, and from its snapshot alone.
+    fake.snapshot();
+    fake.write(1);
+    let (from, to) = (Origin::Server(fake.path(), None), dir.path().join("b"));
+    assert_eq!(
+        restore(from, Target::Newest, &to).await.unwrap().through,
+        z(1, 7)
+    );
+    let from = Origin::Snapshot(fake.path().join("version-2/snapshot.100000006"));
+    restore(from, Target::Newest, &dir.path().join("c"))
         .await
         .unwrap();
-    assert_eq!(newest.through, Zxid::new(Epoch(1), 7));
-    let file = path.join("version-2/snapshot.100000006");
-    restore(
-        Origin::Snapshot(file),
-        Target::Newest,
-        &dir.path().join("c"),
-    )
-    .await
-    .unwrap();
     assert_eq!(load(&dir.path().join("c")).digest(), db.digest());
+}
+
+#[tokio::test]
+async fn a_restore_can_be_repeated_after_an_interruption_and_refuses_version_2() {
+    let mut fake = Fake::new(0);
+    fake.write(2);
+    let (dir, from) = (tempfile::tempdir().unwrap(), || {
+        Origin::Server(fake.path(), None)
+    });
+    let below = dir.path().join("version-2");
+    let refused = restore(from(), Target::Newest, &below).await;
+    assert!(
+        matches!(refused, Err(BackupError::VersionDir(_))),
+        "{refused:?}"
+    );
+    std::fs::create_dir_all(below.join("quorate-restore.tmp/version-2")).unwrap();
+    std::fs::write(
+        below.join("quorate-restore.tmp/version-2/snapshot.0"),
+        "cut off",
+    )
+    .unwrap();
+    std::fs::write(below.join("acceptedEpoch"), "7").unwrap();
+    restore(from(), Target::Newest, dir.path()).await.unwrap();
+    assert_eq!(
+        (load(dir.path()).digest(), files(&below).len()),
+        (fake.db.digest(), 3)
+    );
 }
 
 #[tokio::test]
@@ -121,12 +123,12 @@ async fn the_files_are_those_of_a_server() {
         std::sync::Arc::new(object_store::local::LocalFileSystem::new()),
         object_store::path::Path::from_absolute_path(folder.path()).unwrap(),
     );
-    let mut server = Fake::new(0);
-    server.write(1, 1..=4);
-    let mut agent = server.agent(&store).await.unwrap();
-    agent.pass(&until(server.last())).await.unwrap();
-    server.write(2, 1..=2);
-    agent.pass(&until(server.last())).await.unwrap();
+    let mut fake = Fake::new(0);
+    fake.write(4);
+    fake.elect();
+    fake.write(2);
+    let mut agent = fake.agent(&store).await;
+    fake.back_up(&mut agent).await;
     let found = files(&folder.path().join("version-2"));
     let names: Vec<_> = found.keys().collect();
     assert_eq!(names, ["log.100000001", "log.200000001", "snapshot.0"]);
@@ -134,6 +136,5 @@ async fn the_files_are_those_of_a_server() {
         let log = folder.path().join("version-2").join(name);
         assert_eq!(judge_log(&log, &mut |_| {}).unwrap().torn, None);
     }
-    // A server starts on the folder itself.
-    assert_eq!(load(folder.path()).digest(), server.db.digest());
+    assert_eq!(load(folder.path()).digest(), fake.db.digest());
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use quorate_backup::{Archive, BackupError, Keys, Options, Place, Proof, Server, Store};
+use quorate_backup::{Archive, BackupError, Keys, Observation, Options, Proof, Server, Store};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -17,21 +17,25 @@ use zk_storage::{Fs, StdFs, StorageError};
 
 use super::page::{self, AgentState, Request};
 use super::server::Asked;
-use super::{Failure, arguments, keys, open, print};
+use super::{Failure, arguments, keys, open, print, until_interrupted};
 use crate::lifecycle::shutdown;
 use crate::net::nonce;
 
 /// Requests that wait for the same pass.
 const REQUESTS_MAX: usize = 16;
-/// Until the first pass that succeeds: the server may still be starting.
-const START_PAUSE: Duration = Duration::from_secs(1);
-/// After a proof that failed.
+/// The pause after a first failure. It doubles up to `--log-every`.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a read-back that failed for a reason which a pass does not repair.
 const PROOF_PAUSE: Duration = Duration::from_secs(600);
-/// What a stop may take: less than whoever stops it waits.
+/// A stop must end before the kubelet's grace period does.
 const STOP_MAX: Duration = Duration::from_secs(20);
-/// With `--once`: until the server has written what it says is committed.
-const WRITTEN_MAX: Duration = Duration::from_secs(60);
-const WRITTEN_PAUSE: Duration = Duration::from_millis(200);
+/// How long a server's log may lag behind its commits before that is a failure.
+const LOGGED_MAX: Duration = Duration::from_secs(4);
+const LOGGED_POLL: Duration = Duration::from_millis(200);
+/// The time between two listings of the store.
+const AUDIT_EVERY: Duration = Duration::from_secs(600);
+/// With `--once`: attempts after transient errors.
+const ATTEMPTS_MAX: u32 = 5;
 
 /// What to back up, and how often.
 #[derive(Debug, Args)]
@@ -54,19 +58,19 @@ pub struct RunArguments {
     /// Time between two uploads of the log
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = arguments::duration)]
     log_every: Duration,
-    /// Time between two uploads of a snapshot, if the server has written a newer one
+    /// Time between two snapshots, if there were writes
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = arguments::duration)]
     snapshot_every: Duration,
     /// For so long, the state of each moment can be restored
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = arguments::duration)]
     keep: Duration,
-    /// Encrypt with the age key in this file
+    /// Encrypt for the age keys in this file
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
     /// Serve status and metrics over HTTP
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
-    /// The ensemble was restored from this backup: continue it, although it has another ensemble id
+    /// The ensemble was restored from this backup, and replaces the one that wrote it
     #[arg(long)]
     after_restore: bool,
     /// Upload what is committed now, and end
@@ -82,14 +86,14 @@ struct Agent {
     keys: Option<Arc<Keys>>,
     server: Server,
     options: Options,
-    /// Since the folder is taken.
+    /// `None` until the backup's metadata has been read.
     archive: Option<Archive>,
     proof: Option<JoinHandle<Result<Proof, BackupError>>>,
     proof_after: Instant,
-    /// What the last proof said, until the next.
+    /// The error of the last read-back.
     unproven: Option<String>,
-    /// Whether a pass has succeeded.
-    has_begun: bool,
+    /// The pause after the next failure.
+    retry_pause: Duration,
 }
 
 pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
@@ -108,7 +112,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
         tokio::spawn(page::serve(listener, reported.clone(), requests.clone()));
     }
     let host = rustix::system::uname();
-    let agent = Agent {
+    let mut agent = Agent {
         asked: match (arguments.admin, arguments.server) {
             (Some(admin), _) => Asked::Admin(admin),
             (None, server) => Asked::Client(server.unwrap_or_default()),
@@ -117,18 +121,15 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
         store,
         keys,
         server: Server {
-            log_dir: arguments.data_log_dir.unwrap_or_else(|| data_dir.clone()),
-            place: Place {
-                host: host.nodename().to_string_lossy().into_owned(),
-                directory: data_dir.display().to_string(),
-                ensemble: None,
-            },
             data_dir,
-            process: nonce::fresh().iter().map(|b| format!("{b:02x}")).collect(),
+            log_dir: arguments.data_log_dir,
+            host: host.nodename().to_string_lossy().into_owned(),
+            process: (nonce::fresh().iter().take(8).map(|b| format!("{b:02x}"))).collect(),
         },
         options: Options {
             log_every: arguments.log_every,
             snapshot_every: arguments.snapshot_every,
+            audit_every: AUDIT_EVERY,
             keep: arguments.keep,
             after_restore: arguments.after_restore,
         },
@@ -136,13 +137,15 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
         proof: None,
         proof_after: Instant::now(),
         unproven: None,
-        has_begun: false,
+        retry_pause: RETRY_PAUSE,
     };
-    match arguments.once {
-        true => agent.once().await,
+    if !arguments.once {
         // The sender must outlive the loop, which takes a closed channel for an endless stream.
-        false => agent.go_on(asked, requests).await,
+        return agent.run(asked, requests).await;
     }
+    let outcome = until_interrupted(agent.once()).await;
+    agent.stop(None).await;
+    outcome
 }
 
 /// One agent for one data directory. The server locks another directory below.
@@ -164,50 +167,64 @@ fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, Failure> {
 }
 
 impl Agent {
-    /// Asks the server, and brings the backup up to date; true when nothing is missing then.
-    async fn pass(&mut self) -> Result<bool, Failure> {
-        let pass = self.asked.ask().await?;
+    /// Asks the server, and brings the backup up to date.
+    async fn pass(&mut self) -> Result<&mut Archive, Failure> {
         let archive = match &mut self.archive {
             Some(archive) => archive,
             none => {
                 let (store, keys) = (self.store.clone(), self.keys.clone());
-                self.server.place.ensemble.clone_from(&pass.ensemble_id);
                 let opened = Archive::open(store, keys, self.server.clone(), self.options).await?;
+                self.reported.update(&opened);
                 none.insert(opened)
             }
         };
-        let outcome = archive.pass(&pass).await;
-        let is_complete = matches!(outcome, Ok(true));
-        self.reported.has(archive.catalog(), is_complete);
-        Ok(outcome?)
+        let seen = self.asked.ask().await?;
+        let end = Instant::now() + LOGGED_MAX;
+        loop {
+            let outcome = archive.pass(&seen).await;
+            self.reported.update(archive);
+            match outcome {
+                Err(BackupError::LogBehind { .. }) if Instant::now() < end => {
+                    sleep(LOGGED_POLL).await
+                }
+                Err(error) => return Err(error.into()),
+                Ok(()) => return Ok(archive),
+            }
+        }
     }
 
-    /// One pass and what is said about it. An error that cannot pass by itself ends the agent.
-    async fn turn(&mut self) -> Result<(), Failure> {
-        let error = match self.pass().await {
-            Ok(_) => None,
-            Err(Failure::Backup(e)) if !e.passes() => return Err(e.into()),
-            Err(e) => Some(e.to_string()),
+    /// Runs a pass and reports it; returns when the next is due. A fatal error ends the agent.
+    async fn turn(&mut self) -> Result<Instant, Failure> {
+        let began = Instant::now();
+        let may_prove = self.proof.is_none() && began >= self.proof_after;
+        let (error, next) = match self.pass().await {
+            Ok(archive) => {
+                let proof = may_prove.then(|| archive.proof()).flatten();
+                if let Some(proof) = proof {
+                    self.proof = Some(tokio::spawn(proof));
+                }
+                self.retry_pause = RETRY_PAUSE;
+                (self.unproven.clone(), began + self.options.log_every)
+            }
+            Err(Failure::Backup(e)) if e.is_fatal() => return Err(e.into()),
+            // Asking again costs the store nothing.
+            Err(e @ Failure::Server(_)) => (Some(e.to_string()), Instant::now() + RETRY_PAUSE),
+            Err(e) => {
+                let pause = self.retry_pause.min(self.options.log_every);
+                self.retry_pause = pause * 2;
+                (Some(e.to_string()), Instant::now() + pause)
+            }
         };
-        self.has_begun |= error.is_none();
-        let error = error.or_else(|| self.unproven.clone());
-        if self.reported.fails(error.clone()) {
+        if self.reported.count_pass(error.clone()) {
             match error {
                 Some(error) => warn!("{error}; trying again"),
                 None => info!("{} is up to date", self.store.url()),
             }
         }
-        if self.proof.is_none() && Instant::now() >= self.proof_after {
-            let due = self
-                .archive
-                .as_ref()
-                .filter(|archive| archive.proof_is_due());
-            self.proof = due.and_then(Archive::proof).map(tokio::spawn);
-        }
-        Ok(())
+        Ok(next)
     }
 
-    async fn go_on(
+    async fn run(
         mut self,
         mut asked: mpsc::Receiver<Request>,
         _open: mpsc::Sender<Request>,
@@ -217,111 +234,91 @@ impl Agent {
         loop {
             let mut waiting = Vec::new();
             tokio::select! {
-                stopped = &mut stop => {
-                    stopped?;
-                    break;
-                }
+                stopped = &mut stop => break stopped?,
                 () = sleep_until(next) => {}
                 Some(request) = asked.recv() => waiting.push(request),
                 proof = ended(&mut self.proof) => {
                     self.proof = None;
-                    self.note(proof).await;
+                    self.record_proof(proof).await;
                     continue;
                 }
             }
-            // What was asked for until the pass begins is in it.
+            // The pass covers all requests that arrive before it begins.
             while let Ok(request) = asked.try_recv() {
                 waiting.push(request);
             }
-            let began = Instant::now();
-            // Whatever is under way can be given up at any point: the next process goes on there.
             tokio::select! {
-                stopped = &mut stop => {
-                    stopped?;
-                    break;
-                }
-                turned = self.turn() => turned?,
+                stopped = &mut stop => break stopped?,
+                turned = self.turn() => next = turned?,
             }
-            next = match self.has_begun {
-                true => began + self.options.log_every,
-                false => Instant::now() + START_PAUSE,
-            };
             for request in waiting {
-                // Whoever asked may have gone.
+                // The client may have gone.
                 request.send(()).ok();
             }
         }
-        if timeout(STOP_MAX, self.end()).await.is_err() {
-            warn!("the store did not answer in time; the next start uploads the rest");
-        }
+        let seen = self.asked.ask().await;
+        let seen = seen.inspect_err(|e| warn!("the last transactions are not in the backup: {e}"));
+        self.stop(seen.ok().as_ref()).await;
         Ok(())
     }
 
-    /// The last pass, after which another agent need not wait.
-    async fn end(mut self) {
-        if self.archive.is_none() {
+    /// Removes unfinished uploads, uploads the last transactions, and gives up the folder.
+    async fn stop(self, seen: Option<&Observation>) {
+        let Some(archive) = self.archive else {
             return;
-        }
-        if let Err(e) = self.pass().await {
-            warn!("the last transactions are not in the backup: {e}");
-        }
-        if let Some(archive) = self.archive
-            && let Err(e) = archive.close().await
-        {
-            warn!("{e}");
+        };
+        match timeout(STOP_MAX, archive.close(seen)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(e)) => warn!("{e}; the next start uploads the rest"),
+            Err(_) => warn!("the store did not answer in time; the next start uploads the rest"),
         }
     }
 
-    async fn note(&mut self, proof: Result<Proof, BackupError>) {
-        let outcome = match (proof, &mut self.archive) {
-            (Ok(proof), Some(archive)) => {
-                info!(
-                    "the backup was read back, and is right up to {}",
-                    proof.zxid
-                );
-                archive.proven(proof).await
-            }
-            (other, _) => other.map(|_| ()),
+    async fn record_proof(&mut self, proof: Result<Proof, BackupError>) {
+        let Some(archive) = &mut self.archive else {
+            return;
         };
-        self.unproven = outcome
-            .err()
-            .map(|e| format!("the backup was read back: {e}"));
+        if let Ok(Proof { zxid, .. }) = &proof {
+            info!("the backup was read back, and is right up to {zxid}");
+        }
+        let error = archive.record_proof(proof).await.err();
+        self.reported.update(archive);
+        if error.as_ref().is_some_and(|e| e.lost_object().is_none()) {
+            self.proof_after = Instant::now() + PROOF_PAUSE;
+        }
+        self.unproven = error.map(|e| format!("the backup was read back: {e}"));
         if let Some(why) = &self.unproven {
             warn!("{why}");
-            self.proof_after = Instant::now() + PROOF_PAUSE;
-            if let Some(archive) = &mut self.archive {
-                // The next snapshot begins a chain that does not need the damaged files.
-                archive.begin_soon();
-            }
-        }
-        if let Some(archive) = &self.archive {
-            self.reported.has(archive.catalog(), false);
+            self.reported.set_error(Some(why.clone()));
         }
     }
 
-    async fn once(mut self) -> Result<(), Failure> {
-        let end = Instant::now() + WRITTEN_MAX;
-        while !self.pass().await? {
-            if Instant::now() > end {
-                let why = "the server has not written all committed transactions yet; try again";
-                return Err(std::io::Error::other(why).into());
+    /// Backs up what is committed now, and reads it back if that is due.
+    async fn once(&mut self) -> Result<(), Failure> {
+        let mut attempts = 1;
+        loop {
+            match self.attempt().await {
+                Err(Failure::Backup(e))
+                    if attempts < ATTEMPTS_MAX
+                        && (e.is_transient() || e.lost_object().is_some()) =>
+                {
+                    warn!("{e}; trying again");
+                    attempts += 1;
+                }
+                outcome => return outcome,
             }
-            sleep(WRITTEN_PAUSE).await;
         }
-        let Some(mut archive) = self.archive else {
-            return Ok(());
-        };
-        let due = archive.proof_is_due().then(|| archive.proof()).flatten();
-        if let Some(proof) = due {
-            let proof = proof.await?;
-            archive.proven(proof).await?;
+    }
+
+    async fn attempt(&mut self) -> Result<(), Failure> {
+        let url = self.store.url().to_owned();
+        let archive = self.pass().await?;
+        if let Some(proof) = archive.proof() {
+            archive.record_proof(proof.await).await?;
         }
-        print(&format!(
-            "{} is complete up to {}",
-            self.store.url(),
-            archive.archived()
-        ));
-        archive.close().await?;
+        if let Some((_, zxid)) = archive.catalog().recovery_point() {
+            print(&format!("{url} is complete up to {zxid}"));
+        }
         Ok(())
     }
 }

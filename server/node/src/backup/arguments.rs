@@ -33,6 +33,14 @@ pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
         .map_err(|_| "write it in hexadecimal, such as 0x100000012".into())
 }
 
+/// The path of a znode.
+pub(super) fn znode(text: &str) -> Result<String, String> {
+    match text.starts_with('/') {
+        true => Ok(text.to_owned()),
+        false => Err("a znode's path begins with a slash, such as /orders".into()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

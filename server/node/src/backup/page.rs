@@ -1,6 +1,7 @@
-//! What the agent says of itself over HTTP.
+//! The agent's status and metrics over HTTP.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -9,91 +10,100 @@ use axum::routing::get;
 use axum::{Json, Router};
 use jiff::Timestamp;
 use quorate_admin::BackupPage;
-use quorate_backup::{Catalog, Proof};
+use quorate_backup::Archive;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::error;
 
-/// The state of the agent, for whoever asks.
+/// The agent's state, shared with its HTTP port.
 #[derive(Debug)]
-pub(super) struct AgentState {
-    page: Mutex<BackupPage>,
-    /// When nothing was missing last; since the start, when it was never so.
-    complete: Mutex<Instant>,
-    errors: Mutex<[u64; 2]>,
+pub(super) struct AgentState(Mutex<Published>);
+
+#[derive(Debug)]
+struct Published {
+    page: BackupPage,
+    /// The age of the recovery point at `since`. Without a recovery point, the time since the start counts.
+    age: Duration,
+    since: Instant,
+    /// `None` until the backup has been read.
+    lost_objects: Option<u64>,
+    passes: u64,
+    failed_passes: u64,
 }
 
-/// Somebody wants all that is committed now to be uploaded.
+/// A request to upload everything that is committed now.
 pub(super) type Request = oneshot::Sender<()>;
 
 impl AgentState {
     pub(super) fn new(url: &str) -> Self {
-        Self {
-            page: Mutex::new(BackupPage {
+        Self(Mutex::new(Published {
+            page: BackupPage {
                 url: url.to_owned(),
-                archived_zxid: None,
-                archived_at: None,
-                behind_seconds: 0,
-                snapshot_zxid: None,
-                snapshot_at: None,
-                proven_zxid: None,
-                proven_at: None,
-                error: None,
-            }),
-            complete: Mutex::new(Instant::now()),
-            errors: Mutex::default(),
-        }
+                ..BackupPage::default()
+            },
+            age: Duration::ZERO,
+            since: Instant::now(),
+            lost_objects: None,
+            passes: 0,
+            failed_passes: 0,
+        }))
     }
 
-    /// Notes what the backup has, and whether nothing is missing.
-    pub(super) fn has(&self, catalog: &Catalog, is_complete: bool) {
-        if is_complete {
-            *lock(&self.complete) = Instant::now();
+    /// Publishes the content of the backup.
+    pub(super) fn update(&self, archive: &Archive) {
+        let (catalog, state) = (archive.catalog(), &mut *lock(&self.0));
+        let (point, snapshot) = (catalog.recovery_point(), catalog.newest_snapshot());
+        let page = &mut state.page;
+        if let Some((at, _)) = point.filter(|(at, _)| page.archived_at != Some(*at)) {
+            // From here on it ages by the monotonic clock.
+            state.age = Timestamp::now().duration_since(at).unsigned_abs();
+            state.since = Instant::now();
         }
-        let Some(newest) = catalog.newest() else {
-            return;
-        };
-        let proofs = catalog.chains.iter().rev();
-        let proven: Option<&Proof> = proofs.filter_map(|chain| chain.proven.as_ref()).next();
-        let mut page = lock(&self.page);
-        page.archived_zxid = Some(newest.end().0.to_string());
-        page.archived_at = catalog.complete_until;
-        page.snapshot_zxid = Some(newest.snapshot.first_zxid.to_string());
-        page.snapshot_at = Some(newest.snapshot.time);
-        page.proven_zxid = proven.map(|proof| proof.zxid.to_string());
-        page.proven_at = proven.map(|proof| proof.at);
+        page.archived_at = point.map(|(at, _)| at);
+        page.archived_zxid = point.map(|(_, zxid)| zxid.to_string());
+        page.snapshot_zxid = snapshot.map(|s| s.piece.first_zxid.to_string());
+        page.snapshot_at = snapshot.map(|s| s.uploaded);
+        page.proven_zxid = catalog.proof().map(|proof| proof.zxid.to_string());
+        page.proven_at = catalog.proof().map(|proof| proof.at);
+        state.lost_objects = Some(archive.lost_objects() as u64);
     }
 
-    /// Notes what does not work, or that everything does; true when that is news.
-    pub(super) fn fails(&self, error: Option<String>) -> bool {
-        let [passes, failed] = &mut *lock(&self.errors);
-        *passes += 1;
-        *failed += u64::from(error.is_some());
-        let mut page = lock(&self.page);
-        let is_news = page.error != error;
-        page.error = error;
-        is_news
+    /// Counts a pass and publishes its error; returns whether that has changed.
+    pub(super) fn count_pass(&self, error: Option<String>) -> bool {
+        let mut state = lock(&self.0);
+        state.passes += 1;
+        state.failed_passes += u64::from(error.is_some());
+        std::mem::replace(&mut state.page.error, error) != state.page.error
+    }
+
+    pub(super) fn set_error(&self, error: Option<String>) {
+        lock(&self.0).page.error = error;
     }
 
     pub(super) fn page(&self) -> BackupPage {
-        let mut page = lock(&self.page).clone();
-        page.behind_seconds = lock(&self.complete).elapsed().as_secs();
-        page
+        let state = lock(&self.0);
+        BackupPage {
+            behind_seconds: (state.age + state.since.elapsed()).as_secs(),
+            // The operator takes it for health. Before the first success, it may even be another ensemble's.
+            archived_at: (state.page.archived_at).filter(|_| state.passes > state.failed_passes),
+            ..state.page.clone()
+        }
     }
 
-    /// For Prometheus.
+    /// The metrics. Those that are not known yet have no sample.
     fn metrics(&self) -> String {
-        let page = self.page();
-        let [passes, failed] = *lock(&self.errors);
-        let second =
-            |at: Option<Timestamp>| at.map_or(0, |at| at.as_second().max(0).unsigned_abs());
+        let (page, state) = (self.page(), lock(&self.0));
+        let if_read = |value: u64| state.lost_objects.map(|_| value);
+        let second = |at: Option<Timestamp>| {
+            if_read(at.map_or(0, |at| at.as_second().max(0).unsigned_abs()))
+        };
         let all = [
             (
                 "zk_backup_behind_seconds",
                 "gauge",
                 "Age of the newest state in the backup",
-                page.behind_seconds,
+                if_read(page.behind_seconds),
             ),
             (
                 "zk_backup_snapshot_timestamp_seconds",
@@ -110,24 +120,31 @@ impl AgentState {
             (
                 "zk_backup_failing",
                 "gauge",
-                "1 while the backup does not work",
-                u64::from(page.error.is_some()),
+                "1 unless the last attempt to bring the backup up to date succeeded",
+                Some(u64::from(page.error.is_some() || state.passes == 0)),
+            ),
+            (
+                "zk_backup_lost_objects",
+                "gauge",
+                "Objects of the backup that are missing or damaged",
+                state.lost_objects,
             ),
             (
                 "zk_backup_uploads_total",
                 "counter",
                 "Attempts to bring the backup up to date",
-                passes,
+                Some(state.passes),
             ),
             (
                 "zk_backup_uploads_failed_total",
                 "counter",
                 "Attempts that failed",
-                failed,
+                Some(state.failed_passes),
             ),
         ];
-        let text = |(name, kind, help, value)| {
-            format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n")
+        let text = |(name, kind, help, value): (_, _, _, Option<u64>)| {
+            let sample = value.map_or(String::new(), |value| format!("{name} {value}\n"));
+            format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{sample}")
         };
         all.map(text).concat()
     }
@@ -181,23 +198,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_news_once() {
+    fn a_new_agent_reports_no_health_before_its_first_pass() {
         let reported = AgentState::new("file:///b");
-        assert!(reported.fails(Some("away".into())));
-        assert!(!reported.fails(Some("away".into())));
+        let text = reported.metrics();
+        assert!(text.contains("\nzk_backup_failing 1\n"), "{text}");
+        assert!(!text.contains("\nzk_backup_behind_seconds"), "{text}");
+        assert!(reported.count_pass(Some("away".into())));
+        assert!(!reported.count_pass(Some("away".into())));
+        assert!(reported.count_pass(None));
         let text = reported.metrics();
         for line in [
-            "zk_backup_behind_seconds 0\n",
-            "zk_backup_failing 1\n",
+            "zk_backup_failing 0\n",
             "zk_backup_uploads_failed_total 2\n",
         ] {
             assert!(text.contains(line), "{text}");
         }
-        reported.has(&Catalog::default(), true);
-        assert!(reported.fails(None));
-        assert_eq!(
-            (reported.page().behind_seconds, reported.page().error),
-            (0, None)
-        );
     }
 }

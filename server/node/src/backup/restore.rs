@@ -9,7 +9,7 @@ use quorate_backup::{BackupError, Origin, Restored, Target, has_data};
 use zk_storage::restored;
 use zk_wire::Zxid;
 
-use super::{Failure, arguments, keys, open, print, subtree};
+use super::{Failure, arguments, print, reader, subtree, until_interrupted};
 use crate::restore::staged::StagedRequest;
 
 /// What to restore, and where.
@@ -37,12 +37,15 @@ pub struct RestoreArguments {
     /// With --path: make the changes
     #[arg(long, conflicts_with = "to")]
     yes: bool,
-    /// Restore the state of this time, such as 2026-07-01T12:00:00Z
-    #[arg(long, value_name = "TIME", conflicts_with = "zxid")]
+    /// Restore the state of this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
+    #[arg(long, value_name = "TIME", conflicts_with = "zxid", value_parser = quorate_cli::time::parse)]
     at: Option<Timestamp>,
     /// Restore the state after this transaction
     #[arg(long, value_parser = arguments::zxid)]
     zxid: Option<Zxid>,
+    /// Restore the state just before this node and its subtree were last deleted
+    #[arg(long, value_name = "ZNODE", conflicts_with_all = ["at", "zxid"], value_parser = arguments::znode)]
+    before_delete: Option<String>,
     /// File with the age key of an encrypted backup
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -60,7 +63,8 @@ pub struct RestoreArguments {
 
 pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
     if let (Some(path), Some(data_dir)) = (arguments.path.clone(), &arguments.data_dir) {
-        let state = quorate_backup::read_state(origin(&arguments)?, target(&arguments)).await?;
+        let reading = quorate_backup::read_state(origin(&arguments)?, target(&arguments));
+        let state = download(reading).await?;
         let request = StagedRequest {
             path,
             preview: !arguments.yes,
@@ -102,8 +106,22 @@ fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError>
     })
 }
 
-async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, BackupError> {
-    let restored = quorate_backup::restore(origin(arguments)?, target(arguments), to).await?;
+/// Runs work that can be repeated, and says so after an interruption.
+async fn download<T>(work: impl Future<Output = Result<T, BackupError>>) -> Result<T, Failure> {
+    let advise = |error: BackupError| match error.is_transient() {
+        true => Failure::Download(error),
+        false => error.into(),
+    };
+    until_interrupted(async { work.await.map_err(advise) }).await
+}
+
+async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, Failure> {
+    let restored = download(quorate_backup::restore(
+        origin(arguments)?,
+        target(arguments),
+        to,
+    ))
+    .await?;
     // The first leader takes its epoch from the clock, in seconds. No earlier restore can have started in the next one.
     let elapsed_ms = Timestamp::now().subsec_millisecond().unsigned_abs();
     tokio::time::sleep(Duration::from_millis(u64::from(1000 - elapsed_ms))).await;
@@ -114,16 +132,15 @@ fn target(arguments: &RestoreArguments) -> Target {
     match (arguments.at, arguments.zxid) {
         (Some(at), _) => Target::Time(at),
         (None, Some(zxid)) => Target::Zxid(zxid),
-        (None, None) => Target::Newest,
+        (None, None) => {
+            (arguments.before_delete.clone()).map_or(Target::Newest, Target::BeforeDelete)
+        }
     }
 }
 
 /// An address, or whatever there is at a path.
 fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
-    let backup = |url: &str| {
-        let keys = keys(arguments.key_file.as_ref())?;
-        Ok(Origin::Backup(open(url)?, keys))
-    };
+    let backup = |url: &str| reader(url, arguments.key_file.as_ref()).map(Origin::Backup);
     if arguments.url.contains("://") {
         return backup(&arguments.url);
     }
@@ -133,7 +150,10 @@ fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
         source,
     };
     let path = std::fs::canonicalize(&given).map_err(failed)?;
-    if path.join("manifest").is_dir() {
+    if ["manifest", "journal"]
+        .iter()
+        .any(|name| path.join(name).is_dir())
+    {
         let url = url::Url::from_directory_path(&path).map_err(|()| BackupError::Address {
             url: arguments.url.clone(),
             why: "it has no absolute path".into(),
@@ -143,8 +163,7 @@ fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
     if path.is_file() {
         return Ok(Origin::Snapshot(path));
     }
-    let logs = arguments.data_log_dir.clone();
-    Ok(Origin::Server(path.clone(), logs.unwrap_or(path)))
+    Ok(Origin::Server(path, arguments.data_log_dir.clone()))
 }
 
 fn reported(restored: &Restored, to: &Path) -> String {

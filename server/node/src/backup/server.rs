@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_backup::Pass;
+use quorate_backup::Observation;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -45,6 +45,8 @@ pub(super) enum AskError {
     Answer { at: String, answer: String },
     #[error("{0} does not serve clients: it is unknown what is committed")]
     NotServing(String),
+    #[error("{0} is in read-only mode: it has lost its leader, and does not see new writes")]
+    ReadOnly(String),
     #[error("a task ended: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
@@ -73,7 +75,7 @@ pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
 
 impl Asked {
     /// Asks.
-    pub(super) async fn ask(&self) -> Result<Pass, AskError> {
+    pub(super) async fn ask(&self) -> Result<Observation, AskError> {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
@@ -84,10 +86,13 @@ impl Asked {
                 let committed = text("zxidCommitted").and_then(|z| arguments::zxid(z).ok());
                 match committed.filter(|_| serves == Some(true)) {
                     None => Err(AskError::NotServing(url.clone())),
-                    Some(committed) => Ok(Pass {
+                    Some(committed) => Ok(Observation {
                         committed,
                         asked_at,
                         ensemble_id: text("ensembleId").map(str::to_owned),
+                        digest: text("digest")
+                            .filter(|_| text("zxidApplied") == text("zxidCommitted"))
+                            .and_then(|digits| u64::from_str_radix(digits, 16).ok()),
                     }),
                 }
             }
@@ -97,10 +102,11 @@ impl Asked {
                     at: at.clone(),
                     source: std::io::ErrorKind::TimedOut.into(),
                 };
-                Ok(Pass {
+                Ok(Observation {
                     committed: committed(at, &answer.map_err(silent)??)?,
                     asked_at,
                     ensemble_id: None,
+                    digest: None,
                 })
             }
         }
@@ -127,10 +133,13 @@ async fn srvr(at: &str) -> Result<String, AskError> {
     ask.await.map_err(failed)
 }
 
-/// The last transaction that a server has carried out: nothing else is carried out than what is committed.
+/// The last transaction that a server has applied. While it has a leader, it applies only committed ones.
 fn committed(at: &str, answer: &str) -> Result<Zxid, AskError> {
     if answer.contains("not currently serving") {
         return Err(AskError::NotServing(at.to_owned()));
+    }
+    if answer.lines().any(|line| line.trim() == "Mode: read-only") {
+        return Err(AskError::ReadOnly(at.to_owned()));
     }
     let line = answer.lines().find_map(|line| line.strip_prefix("Zxid: "));
     let zxid = line.and_then(|text| arguments::zxid(text.trim()).ok());
@@ -152,6 +161,8 @@ mod tests {
         assert_eq!(of(page).unwrap(), Zxid::from_u64(0x1_0000_0003));
         let idle = of("This ZooKeeper instance is not currently serving requests\n");
         assert!(matches!(idle, Err(AskError::NotServing(_))));
+        let cut_off = of("Zxid: 0x100000003\nMode: read-only\n");
+        assert!(matches!(cut_off, Err(AskError::ReadOnly(_))));
         let closed = of("srvr is not executed because it is not in the whitelist.\n");
         assert!(closed.unwrap_err().to_string().contains("whitelist"));
         assert_eq!(host_and_port("zk-1").unwrap(), ("zk-1", 2181));

@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 use zk_core::db::Entry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq};
@@ -15,7 +16,7 @@ use zk_wire::Zxid;
 
 use super::open::recover;
 use super::throttled::Throttled;
-use super::{DiskQueue, DiskReport, Job};
+use super::{DiskQueue, DiskReport, Job, Saved};
 use crate::config::ConfigFiles;
 use crate::context::ServerContext;
 use crate::driver::SharedCore;
@@ -99,7 +100,14 @@ impl Worker {
         // All that waits is taken at once.
         metrics.stages.log_queue.observe(count);
         let mut done = None;
-        for Job { seq, op, since } in ops {
+        for job in ops {
+            let (seq, op, since) = match job {
+                Job::Op { seq, op, since } => (seq, op, since),
+                Job::Save(state, reply) => {
+                    self.save(&state, Some(reply))?;
+                    continue;
+                }
+            };
             match op {
                 DiskOp::Append { zxid, raw } => {
                     self.append(zxid, &raw, since)?;
@@ -138,22 +146,8 @@ impl Worker {
                     self.queue.report(DiskReport::LogRead(seq, link, found));
                     continue;
                 }
-                DiskOp::InstallSnapshot(state) => {
-                    self.unflushed = false;
-                    let zxid = state.last_applied();
-                    self.storage.install_snapshot(
-                        zxid,
-                        state.snapshot(),
-                        (zxid, state.digest()),
-                    )?;
-                    note_snapshot(&self.context);
-                    self.forget_restored()?;
-                }
-                DiskOp::SaveSnapshot(state) => {
-                    self.unflushed = false;
-                    self.storage.roll()?;
-                    self.save(&state)?;
-                }
+                DiskOp::InstallSnapshot(state) => self.install(&state)?,
+                DiskOp::SaveSnapshot(state) => self.save(&state, None)?,
             }
             done = Some(seq);
         }
@@ -230,6 +224,14 @@ impl Worker {
         Ok(())
     }
 
+    fn install(&mut self, state: &Database) -> Result<(), StorageError> {
+        self.unflushed = false;
+        let zxid = state.last_applied();
+        (self.storage).install_snapshot(zxid, state.snapshot(), (zxid, state.digest()))?;
+        note_snapshot(&self.context);
+        self.forget_restored()
+    }
+
     fn truncate(&mut self, seq: DiskSeq, to: Zxid) -> Result<(), WorkError> {
         match self.storage.truncate_log(to)? {
             TruncOutcome::Truncated { last_zxid } => {
@@ -256,11 +258,20 @@ impl Worker {
     }
 
     /// Writes a snapshot on a thread of its own; one at a time, as the next one is only better.
-    fn save(&self, state: &Database) -> Result<(), WorkError> {
+    fn save(
+        &mut self,
+        state: &Database,
+        reply: Option<oneshot::Sender<Saved>>,
+    ) -> Result<(), WorkError> {
+        self.unflushed = false;
+        self.storage.roll()?;
         let zxid = state.last_applied();
+        // The client may have gone.
+        let answer = move |saved| reply.map(|reply| reply.send(saved).is_ok());
         // First, because a new job would wait until the previous one has purged.
         if self.saving.swap(true, Ordering::AcqRel) {
             info!("snapshot {zxid} skipped: the previous snapshot is still being written");
+            answer(Saved::Skipped);
             return Ok(());
         }
         let body = Throttled::new(state.snapshot());
@@ -270,7 +281,8 @@ impl Worker {
             .name("quorate-snapshot".into())
             .spawn(move || {
                 let before = context.clock.elapsed();
-                match job.run() {
+                let path = job.path();
+                let saved = match job.run() {
                     Ok(SnapshotOutcome::Written { purged }) => {
                         let took = context.clock.elapsed().saturating_sub(before);
                         context.metrics.snapshot.observe_ms(took);
@@ -279,13 +291,17 @@ impl Worker {
                             "snapshot {zxid} written in {} ms, {purged} old files removed",
                             took.as_millis()
                         );
+                        let len = std::fs::metadata(path).map(|file| file.len());
+                        len.map_or(Saved::Skipped, |len| Saved::Written { zxid, len })
                     }
                     Ok(SnapshotOutcome::Superseded) => {
-                        info!("snapshot {zxid} not kept: there is a newer one")
+                        info!("snapshot {zxid} not kept: there is a newer one");
+                        Saved::Skipped
                     }
                     Err(e) => fatal(exit_code::SNAPSHOT, &format!("snapshot: {e}")),
-                }
+                };
                 saving.store(false, Ordering::Release);
+                answer(saved);
             })?;
         Ok(())
     }

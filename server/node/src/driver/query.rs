@@ -6,6 +6,8 @@
 use tokio::sync::{mpsc, oneshot};
 use zk_core::{Input, Peer};
 
+use crate::disk::Saved;
+
 /// Questions that may wait; whoever asks more waits too.
 pub const QUERIES_MAX: usize = 16;
 
@@ -17,6 +19,8 @@ pub enum Query {
     Do(Input),
     /// The status is to be published; the answer says that it is.
     Publish(oneshot::Sender<()>),
+    /// A snapshot is to be written into the data directory.
+    Save(oneshot::Sender<Saved>),
 }
 
 impl std::fmt::Debug for Query {
@@ -55,6 +59,13 @@ impl Queries {
     pub async fn publish(&self) -> bool {
         let (reply, done) = oneshot::channel();
         self.0.send(Query::Publish(reply)).await.is_ok() && done.await.is_ok()
+    }
+
+    /// Has a snapshot written, and waits for it; `None` when the server does not serve.
+    pub async fn save(&self) -> Option<Saved> {
+        let (reply, saved) = oneshot::channel();
+        self.0.send(Query::Save(reply)).await.ok()?;
+        saved.await.ok()
     }
 
     /// Like [`Queries::tell`], for a thread that may block.

@@ -117,6 +117,11 @@ impl Core {
         match query {
             Query::Ask(question) => question(&self.peer),
             Query::Do(input) => self.handle(input),
+            // Without a leader, the state may have transactions that are not committed.
+            Query::Save(reply) if self.peer.status().serving => {
+                self.disk.save(self.peer.database().clone(), reply);
+            }
+            Query::Save(_) => {}
             Query::Publish(reply) => {
                 self.publish(self.context.clock.now().mono);
                 // Whoever asked may have gone.

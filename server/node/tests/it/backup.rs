@@ -163,6 +163,110 @@ fn an_agent_that_starts_before_its_server_does_not_wait_for_the_next_upload() {
     agent.stop();
 }
 
+fn once(url: &str, home: &Path, server: &Server) {
+    let mut command = quorate();
+    command.args(["backup", "run", url, "--once", "--data-dir"]);
+    command.arg(home.join("data"));
+    done(
+        command
+            .arg(format!("--admin={}", server.admin))
+            .output()
+            .unwrap(),
+    );
+}
+
+#[test]
+fn a_restarted_agent_reports_the_age_of_the_backup_without_its_server() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::alone(dir.path(), "");
+    let url = format!("file://{}/backup", dir.path().display());
+    write(&server, 0..1);
+    once(&url, dir.path(), &server);
+    let (backed_up, admin) = (Timestamp::now(), format!("--admin={}", server.admin));
+    assert!(server.terminate().success());
+    let age = || Timestamp::now().duration_since(backed_up).as_secs();
+    wait_for("an old backup", || (age() >= 2).then_some(()));
+    let [port] = free_ports();
+    let at = format!("127.0.0.1:{port}");
+    let mut command = quorate();
+    command.args(["backup", "run", &url, &admin, "--listen", &at, "--data-dir"]);
+    command.arg(dir.path().join("data"));
+    let _agent = Agent::start(command);
+    wait_for("the agent", || std::net::TcpStream::connect(&at).ok());
+    let page = body(&ask(&at, "POST", "/v1/backup", "Accept: */*"));
+    assert!(page["behindSeconds"].as_u64() >= Some(2), "{page}");
+    assert!(
+        page["error"].is_string() && page["provenAt"].is_string(),
+        "{page}"
+    );
+    assert_eq!(page["archivedZxid"], "0x3");
+    assert_eq!(page["archivedAt"], Value::Null);
+}
+
+#[test]
+fn the_history_names_a_deletion_and_a_restore_precedes_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::alone(dir.path(), "");
+    let url = format!("file://{}/backup", dir.path().display());
+    for words in [
+        "create /app",
+        "create /app/a",
+        "create /app/a/b",
+        "deleteall /app",
+    ] {
+        let mut command = quorate();
+        command.args(["cli", "-server", &server.client]);
+        done(command.args(words.split(' ')).output().unwrap());
+    }
+    once(&url, dir.path(), &server);
+    let history = ["backup", "history", &url, "/app/a", "--since", "1 hour ago"];
+    let said = done(quorate().args(history).output().unwrap());
+    let rows = said.lines().map(|line| {
+        line.split_whitespace()
+            .skip(4)
+            .collect::<Vec<_>>()
+            .join(" ")
+    });
+    let expected = [
+        "CHANGE PATH",
+        "create /app/a",
+        "create /app/a/b",
+        "delete /app/a/b",
+        "delete /app/a",
+    ];
+    assert_eq!(rows.collect::<Vec<_>>(), expected, "{said}");
+    let said = restore(
+        &url,
+        &dir.path().join("before"),
+        &["--before-delete", "/app"],
+    );
+    assert!(
+        said.contains("3 nodes in all") && said.contains("\n7 nodes;"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_snapshot_without_streaming_is_in_the_data_directory_when_it_is_answered() {
+    let dir = tempfile::tempdir().unwrap();
+    let login = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
+    let server = Server::alone(dir.path(), login);
+    write(&server, 0..2);
+    let (path, who) = (
+        "/commands/snapshot?streaming=false",
+        "Authorization: digest super:pw",
+    );
+    let answer = ask(&server.admin, "GET", path, who);
+    let file = dir.path().join("data/version-2/snapshot.4");
+    let size = format!("snapshot_size: {}\r\n", file.metadata().unwrap().len());
+    assert!(
+        answer.contains("last_zxid: 0x4\r\n") && answer.contains(&size),
+        "{answer}"
+    );
+    let said = restore(file.to_str().unwrap(), &dir.path().join("copy"), &[]);
+    assert!(said.contains("\n6 nodes;"), "{said}");
+}
+
 /// An ensemble of one voter, with these lines in its configuration.
 fn one_voter(home: &Path) -> std::path::PathBuf {
     let [client, admin, quorum, election] = free_ports();

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use simd_adler32::adler32;
+use zk_wire::txn::Txn;
 
 use crate::error::{IoContext, StorageError};
 use crate::fs::StdFs;
@@ -15,6 +16,36 @@ use crate::txnlog::format::{
 use crate::txnlog::reader::{LogReader, Source, Step, fill};
 
 const BUFFER_LEN: usize = 256 << 10;
+
+/// Decodes a log that ends with its last record, as those of a backup do.
+///
+/// # Errors
+/// Any damage, with its offset.
+pub fn decode_log(path: &Path, content: Bytes) -> Result<Vec<(Txn, Bytes)>, StorageError> {
+    if content.len() < HEADER_LEN || !format::is_header(&content) {
+        return Err(StorageError::corrupt(
+            path,
+            0,
+            "this is not a transaction log",
+        ));
+    }
+    let (mut records, mut offset) = (Vec::new(), HEADER_LEN);
+    while let Some(rest) = content.get(offset..).filter(|rest| !rest.is_empty()) {
+        let corrupt = |why: String| StorageError::corrupt(path, offset as u64, why);
+        let body = rest.split_first_chunk().and_then(|(prefix, rest)| {
+            let prefix = Prefix::decode(*prefix);
+            let (body, end) = rest.split_at_checked(prefix.body_len()? as usize)?;
+            (prefix.matches(body) && end.first() == Some(&END_OF_RECORD)).then_some(body)
+        });
+        let body =
+            body.ok_or_else(|| corrupt("a record is cut off or has a wrong checksum".into()))?;
+        let raw = content.slice_ref(body);
+        let txn = Txn::decode(raw.clone()).map_err(|e| corrupt(e.to_string()))?;
+        offset += PREFIX_LEN + raw.len() + 1;
+        records.push((txn, raw));
+    }
+    Ok(records)
+}
 
 /// A record as it stands in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]

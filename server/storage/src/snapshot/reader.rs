@@ -96,7 +96,19 @@ pub(crate) fn read_at<F: Fs>(
     compression: Option<Compression>,
     item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
 ) -> Result<Trailer, StorageError> {
-    let mut input = Input::open(fs, path, compression)?;
+    let len = fs.len(path).on("access", path)?.unwrap_or(0);
+    read_stream(path, compression, len, || fs.open_read(path, 0), item)
+}
+
+/// The same from a stream of `len` bytes. A compressed one is opened twice.
+pub(crate) fn read_stream<R: Read>(
+    path: &Path,
+    compression: Option<Compression>,
+    len: u64,
+    open: impl Fn() -> std::io::Result<R>,
+    item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
+) -> Result<Trailer, StorageError> {
+    let mut input = Input::open(path, compression, len, open)?;
     input.header()?;
     let mut parser = BodyParser::new(FIELD_LEN_MAX);
     loop {
@@ -134,14 +146,15 @@ struct Input<R> {
 }
 
 impl<R: Read> Input<R> {
-    fn open<F: Fs<Reader = R>>(
-        fs: &F,
+    fn open(
         path: &Path,
         compression: Option<Compression>,
+        len: u64,
+        open: impl Fn() -> std::io::Result<R>,
     ) -> Result<Self, StorageError> {
-        let open = || fs.open_read(path, 0).on("open", path);
+        let open = || open().on("open", path);
         let file_len = match compression {
-            None => fs.len(path).on("access", path)?.unwrap_or(0),
+            None => len,
             // Where the seals begin is known from the end only. It tells as well whether all can be read.
             Some(_) => {
                 let mut source = Source::new(open()?, compression);

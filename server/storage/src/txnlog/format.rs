@@ -122,7 +122,8 @@ pub(crate) fn parse_name(name: &str) -> Option<Zxid> {
 }
 
 /// Whether `next` may stand behind `last`: one more, or the first of a later epoch.
-pub(crate) fn follows(last: Zxid, next: Zxid) -> bool {
+#[must_use]
+pub fn follows(last: Zxid, next: Zxid) -> bool {
     if next.epoch() == last.epoch() {
         last.next() == Some(next)
     } else {

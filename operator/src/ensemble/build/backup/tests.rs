@@ -177,3 +177,29 @@ fn the_agent_continues_only_the_backup_that_was_restored() {
         );
     }
 }
+
+#[test]
+fn the_region_is_set_where_the_webhook_of_eks_looks_for_it() {
+    let mut object = ensemble(3);
+    let region = Some("eu-west-1".to_owned());
+    object.spec.backup = Some(quorate_crd::Backup {
+        region: region.clone(),
+        ..backup()
+    });
+    object.spec.bootstrap = Some(Bootstrap::from(FromBackup {
+        url: backup().url,
+        region,
+        ..FromBackup::default()
+    }));
+    let built = built(&validate(&object, &defaults()).unwrap().unwrap());
+    let (agent, voters) = (json!(built.backup), json!(built.voters));
+    let wanted = json!({"name": "AWS_REGION", "value": "eu-west-1"});
+    assert_eq!(
+        agent["spec"]["template"]["spec"]["containers"][1]["env"][0],
+        wanted
+    );
+    assert_eq!(
+        voters["spec"]["template"]["spec"]["initContainers"][0]["env"][0],
+        wanted
+    );
+}

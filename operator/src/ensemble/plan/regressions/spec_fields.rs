@@ -182,6 +182,7 @@ fn name_fields_of_connections() {
                 path: _,
             })
             | None,
+        region: _,
         credentials_secret_name: _,
         service_account_name: _,
         encryption_key_secret_name: _,

@@ -75,7 +75,7 @@ impl Parked {
 }
 
 /// Writes the snapshot file of a state; gives its length.
-pub(super) fn write(state: &Database, to: &mut impl Write) -> io::Result<usize> {
+fn write(state: &Database, to: &mut impl Write) -> io::Result<usize> {
     let (zxid, digest) = (state.last_applied(), state.digest());
     let len = zk_storage::snapshot_file(to, state.snapshot(), zxid, digest)?;
     usize::try_from(len).map_err(io::Error::other)

@@ -9,10 +9,12 @@ use std::time::Duration;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tokio::sync::Semaphore;
+use zk_wire::Zxid;
 
 use super::download::{self, Parked};
 use super::{answer, refused};
 use crate::context::ServerContext;
+use crate::disk::Saved;
 use crate::observability::metrics::Limit;
 
 /// Snapshots that are made or sent at once.
@@ -50,7 +52,7 @@ impl Limiter {
     }
 }
 
-/// `snapshot`: the file's bytes, or with `streaming=false` only what is known about them.
+/// `snapshot`: the file's bytes, or with `streaming=false` a file in the data directory.
 pub(super) async fn take(
     context: &Arc<ServerContext>,
     snapshots: &Snapshots,
@@ -75,7 +77,6 @@ pub(super) async fn take(
         context.metrics.snapshot_rate_limited.inc();
         return refuse(StatusCode::TOO_MANY_REQUESTS, "Rate limit exceeded");
     }
-    let state = context.queries.ask(|peer| peer.database().clone());
     let failed = || {
         context.metrics.snapshot_errors.inc();
         refuse(
@@ -83,35 +84,43 @@ pub(super) async fn take(
             "Error occurred during snapshot",
         )
     };
-    let Some(state) = state.await else {
+    if arguments
+        .get("streaming")
+        .is_some_and(|text| text == "false")
+    {
+        return match context.queries.save().await {
+            Some(Saved::Written { zxid, len }) => {
+                let body = answer(StatusCode::OK, Vec::new(), "snapshot", None);
+                (headers(zxid, len), body).into_response()
+            }
+            Some(Saved::Skipped) => {
+                let why = "the server is writing another snapshot; try again";
+                refuse(StatusCode::SERVICE_UNAVAILABLE, why)
+            }
+            None => failed(),
+        };
+    }
+    let Some(state) = context.queries.ask(|peer| peer.database().clone()).await else {
         return failed();
     };
-    let sends = arguments
-        .get("streaming")
-        .is_none_or(|text| text != "false");
-    let zxid = state.last_applied();
-    let making = context.clone();
-    let made = tokio::task::spawn_blocking(move || match sends {
-        true => Parked::keep(&state, &making).map(|(len, copy)| (len, Some(copy))),
-        false => download::write(&state, &mut std::io::sink()).map(|len| (len, None)),
-    });
+    let (zxid, making) = (state.last_applied(), context.clone());
+    let made = tokio::task::spawn_blocking(move || Parked::keep(&state, &making));
     let Ok(Ok((len, copy))) = made.await else {
         return failed();
-    };
-    let facts = [
-        ("last_zxid", format!("{:#x}", zxid.as_u64())),
-        ("snapshot_size", len.to_string()),
-    ];
-    let Some(copy) = copy else {
-        let body = answer(StatusCode::OK, Vec::new(), "snapshot", None);
-        return (facts, body).into_response();
     };
     let kind = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (header::CONTENT_LENGTH, len.to_string()),
     ];
     let body = download::send(copy, len, admin.idle_timeout, place);
-    (facts, kind, body).into_response()
+    (headers(zxid, len as u64), kind, body).into_response()
+}
+
+fn headers(zxid: Zxid, len: u64) -> [(&'static str, String); 2] {
+    [
+        ("last_zxid", format!("{:#x}", zxid.as_u64())),
+        ("snapshot_size", len.to_string()),
+    ]
 }
 
 #[cfg(test)]

@@ -1,0 +1,77 @@
+//! Runs commands in the container of an ensemble's backup agent, so that credentials and data stay in the cluster.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::text::clean;
+use crate::{admin, exec};
+
+const CONTAINER: &str = "backup";
+
+/// The program in the image of the servers.
+const PROGRAM: &str = "/quorate";
+
+/// A backup agent.
+pub(crate) struct Agent {
+    pod: String,
+    url: String,
+    options: Vec<String>,
+}
+
+impl Agent {
+    /// Finds the agent of an ensemble, and has it upload the last writes. The wanted moment may be seconds ago, and with
+    /// the present in the backup, a restore can be undone.
+    pub(crate) async fn up_to_date(cluster: &Cluster, name: &str) -> Result<Self, Failure> {
+        let namespace = &cluster.namespace;
+        if cluster.ensemble(name).await?.spec.backup.is_none() {
+            let (name, namespace) = (name.to_owned(), namespace.clone());
+            return Err(Failure::NoBackup { name, namespace });
+        }
+        let pod = format!("{name}-backup-0");
+        let pods = cluster.pods(namespace, name).await?;
+        let found = pods.iter().find(|found| found.name_any() == pod);
+        let agent = found.and_then(Self::of).ok_or_else(|| {
+            Failure::Command(format!("there is no pod {pod} with a backup agent; see kubectl quorate status {name} -n {namespace}"))
+        })?;
+        if let Some(error) = &admin::backup(cluster, namespace, &pod).await?.error {
+            let error = clean(error);
+            anstream::eprintln!("warning: the last writes are not in the backup: {error}");
+        }
+        Ok(agent)
+    }
+
+    pub(crate) fn of(pod: &Pod) -> Option<Self> {
+        let mut containers = pod.spec.as_ref()?.containers.iter();
+        let agent = containers.find(|c| c.name == CONTAINER)?;
+        let [_backup, _run, url, options @ ..] = agent.args.as_deref()? else {
+            return None;
+        };
+        Some(Self {
+            pod: pod.name_any(),
+            url: url.clone(),
+            options: options.to_vec(),
+        })
+    }
+
+    /// A subcommand of `quorate` with the agent's backup, and those of its options that `shared` names.
+    pub(crate) fn command(&self, subcommand: &[&str], shared: &[&str]) -> Vec<String> {
+        let is_shared = |pair: &&[String]| {
+            pair.first()
+                .is_some_and(|name| shared.contains(&name.as_str()))
+        };
+        let options = self.options.windows(2).filter(is_shared).flatten();
+        let words = [&[PROGRAM], subcommand, &[&self.url]].concat();
+        (words.into_iter().map(str::to_owned).chain(options.cloned())).collect()
+    }
+
+    /// Runs a command and prints its output.
+    pub(crate) async fn show(&self, cluster: &Cluster, command: &[String]) -> Result<(), Failure> {
+        let output = exec::run(cluster, &self.pod, CONTAINER, command).await?;
+        for line in output.lines() {
+            anstream::println!("{}", clean(line));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,305 @@
+//! Maintenance of a backup: finds lost objects and replaces them, reads the data back, and deletes what has expired.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use tokio::task::spawn_blocking;
+use tracing::{info, warn};
+use zk_wire::Zxid;
+
+use super::{Archive, is_due};
+use crate::catalog::{Catalog, Inventory};
+use crate::download::Reader;
+use crate::error::BackupError;
+use crate::format::{
+    BLOCK, Entry, Log, Piece, Proof, Snapshot, index_path, manifest_path, record_path,
+};
+use crate::upload::Placement;
+use crate::verify::Check;
+use crate::{journal, retention};
+
+/// Stored data can decay, so an unchanged backup is read back this often too.
+const PROOF_EVERY: Duration = Duration::from_secs(24 * 3600);
+
+/// Objects that are uploaded again in one pass.
+const REPAIRS_MAX: usize = 64;
+
+/// Objects of one kind that are deleted in one audit.
+const DELETES_MAX: usize = 10_000;
+
+impl Archive {
+    /// The number of objects that the backup should have, and that are missing or damaged.
+    #[must_use]
+    pub fn lost_objects(&self) -> usize {
+        self.lost.len()
+    }
+
+    /// Compares the store with the catalog, if that is due or the newest snapshot is gone. It writes nothing.
+    pub(super) async fn audit(&mut self) -> Result<Option<Inventory>, BackupError> {
+        let every = self.options.audit_every;
+        if (self.audited_at).is_some_and(|last| !is_due(last, self.now, every))
+            && let Some(newest) = self.catalog().newest_snapshot()
+            && self.store().exists(&newest.piece.path).await?
+        {
+            return Ok(None);
+        }
+        let stored = journal::inventory(self.store()).await?;
+        // An object can be damaged and still have its size.
+        let is_lost = |piece: &&Piece| {
+            stored.get(&piece.path) != Some(&piece.size) || self.damaged.contains(&piece.path)
+        };
+        let pieces = self.catalog().pieces().filter(is_lost);
+        let numbers = self.catalog().snapshots.iter().filter_map(|s| s.record);
+        let is_damaged =
+            |path: &String| self.catalog().damaged.contains(path) || self.damaged.contains(path);
+        let manifests = numbers.map(manifest_path);
+        let manifests = manifests.filter(|path| !stored.contains_key(path) || is_damaged(path));
+        let lost: BTreeSet<String> = pieces.map(|p| p.path.clone()).chain(manifests).collect();
+        if let Some(example) = lost.difference(&self.lost).next() {
+            let (count, url) = (lost.len(), self.store().url());
+            warn!("{count} objects in {url} are missing or damaged, such as {example}");
+        }
+        self.irreplaceable.retain(|path| lost.contains(path));
+        self.damaged.retain(|path| lost.contains(path));
+        (self.lost, self.audited_at) = (lost, Some(self.now));
+        // Otherwise the repair decides.
+        self.is_broken |= !self.has_repairs() && !self.newest_is_sound();
+        self.is_broken |= self.has_lost_records(&stored);
+        Ok(Some(stored))
+    }
+
+    /// Whether a reader would lack the description of a log after the newest snapshot.
+    fn has_lost_records(&self, stored: &Inventory) -> bool {
+        let is_stored = |number: u64| {
+            let paths = [record_path(number), index_path(number - number % BLOCK)];
+            paths.iter().any(|path| stored.contains_key(path))
+        };
+        let newest = self.catalog().chains().last();
+        newest.is_some_and(|chain| !chain.logs.iter().all(|log| is_stored(log.record)))
+    }
+
+    /// Whether records link the newest snapshot to the end, and none of those objects is lost.
+    fn newest_is_sound(&self) -> bool {
+        let catalog = self.catalog();
+        let Some((snapshot, end)) = catalog.newest_snapshot().zip(catalog.end()) else {
+            return true;
+        };
+        let is_sound = |piece: &Piece| piece.sha256.is_some() && !self.lost.contains(&piece.path);
+        (catalog.route(snapshot, end.zxid, false)).is_ok_and(|route| route.pieces().all(is_sound))
+    }
+
+    pub(super) fn has_repairs(&self) -> bool {
+        self.lost.len() > self.irreplaceable.len()
+    }
+
+    /// Uploads lost objects again from the server's files, the newest first.
+    pub(super) async fn repair(&mut self) -> Result<(), BackupError> {
+        if !self.has_repairs() {
+            return Ok(());
+        }
+        let is_open =
+            |path: &String| self.lost.contains(path) && !self.irreplaceable.contains(path);
+        let has_lost_manifest = |s: &Snapshot| s.record.is_some_and(|n| is_open(&manifest_path(n)));
+        let snapshots = self.catalog().snapshots.iter().rev();
+        let snapshots = snapshots.filter(|s| is_open(&s.piece.path) || has_lost_manifest(s));
+        let snapshots: Vec<Snapshot> = snapshots.take(REPAIRS_MAX).cloned().collect();
+        let logs = self.catalog().logs.iter().rev();
+        let logs = logs.filter(|log| is_open(&log.piece.path));
+        let logs: Vec<Log> = logs.take(REPAIRS_MAX).cloned().collect();
+        if snapshots.is_empty() && logs.is_empty() {
+            // The rest has expired or was superseded.
+            self.lost.clone_from(&self.irreplaceable);
+        }
+        for snapshot in snapshots {
+            self.repair_snapshot(snapshot).await?;
+        }
+        for log in logs {
+            self.repair_log(log).await?;
+        }
+        // A copy of version-2 needs a new snapshot if it has a damaged object.
+        let is_displaced = self.catalog().chains().last().is_some_and(|chain| {
+            let mut logs = chain.logs.iter();
+            logs.any(|log| log.piece.is_displaced() || chain.snapshot.piece.is_displaced())
+        });
+        self.is_broken |= is_displaced || !self.newest_is_sound();
+        Ok(())
+    }
+
+    async fn repair_snapshot(&mut self, mut snapshot: Snapshot) -> Result<(), BackupError> {
+        let (path, manifest) = (
+            snapshot.piece.path.clone(),
+            snapshot.record.map(manifest_path),
+        );
+        let mut is_replaced = false;
+        if self.lost.contains(&path) && !self.irreplaceable.contains(&path) {
+            let (dir, zxid) = (self.dir.clone(), snapshot.piece.first_zxid);
+            let state = spawn_blocking(move || dir.exact_state(zxid)).await??;
+            let is_same = |digest| snapshot.digest.is_none_or(|known| known == digest);
+            if let Some(state) = state.filter(|state| is_same(state.database.digest())) {
+                snapshot.piece = self.uploader.snapshot(state.database).await?;
+                snapshot.recipients = self.recipients();
+                is_replaced = true;
+            } else {
+                self.give_up(path.clone());
+            }
+        }
+        if is_replaced
+            || manifest
+                .as_ref()
+                .is_some_and(|path| self.lost.contains(path))
+        {
+            self.record_snapshot(snapshot).await?;
+        }
+        for healed in manifest.iter().chain(is_replaced.then_some(&path)) {
+            self.lost.remove(healed);
+            self.damaged.remove(healed);
+        }
+        Ok(())
+    }
+
+    async fn repair_log(&mut self, mut log: Log) -> Result<(), BackupError> {
+        let (dir, known, path) = (self.dir.clone(), log.clone(), log.piece.path.clone());
+        let Some(batch) = spawn_blocking(move || dir.reread(&known)).await?? else {
+            self.give_up(path);
+            return Ok(());
+        };
+        (log.piece, _) = self.uploader.log(batch, Placement::Replace).await?;
+        self.append(Entry {
+            log: Some(log),
+            ..Entry::default()
+        })
+        .await?;
+        self.lost.remove(&path);
+        self.damaged.remove(&path);
+        info!("uploaded {path} again");
+        Ok(())
+    }
+
+    fn give_up(&mut self, path: String) {
+        warn!(
+            "{path} is lost, and the server no longer has its data; some earlier states cannot be restored"
+        );
+        self.irreplaceable.insert(path);
+    }
+
+    /// Records what has expired, and deletes it as far as the store allows.
+    pub(super) async fn expire(&mut self, stored: &Inventory) -> Result<(), BackupError> {
+        let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
+        // The last state that was read back stays until a later one has been.
+        let proven = self.catalog().proof.map(|proof| proof.snapshot);
+        let is_sound = |s: &Snapshot| {
+            !self.lost.contains(&s.piece.path)
+                && (!self.can_read_back() || Some(s.piece.first_zxid) <= proven)
+        };
+        let retained = retention::retained(self.catalog(), keep, is_sound);
+        if retained != self.catalog().retained {
+            let entry = Entry::default();
+            self.journal.append(&self.writer, retained, entry).await?;
+        }
+        for mut paths in retention::garbage(self.catalog(), stored, self.journal.next) {
+            paths.truncate(DELETES_MAX);
+            if !paths.is_empty()
+                && let Err(e) = self.store().delete(&paths).await
+            {
+                warn!("expired objects stay until the store allows their deletion: {e}");
+            }
+        }
+        Ok(())
+    }
+
+    fn can_read_back(&self) -> bool {
+        (self.uploader.keys.as_ref()).is_none_or(|keys| keys.can_decrypt())
+    }
+
+    /// Reads the newest data back if that is due: after each snapshot, and once a day. The future can run beside further
+    /// passes, and its result belongs to [`Archive::record_proof`].
+    #[must_use]
+    pub fn proof(&self) -> Option<impl Future<Output = Result<Proof, BackupError>> + Send + use<>> {
+        let newest = self.catalog().newest_snapshot()?;
+        let is_fresh = (newest.proven).is_some_and(|at| !is_due(at, self.now, PROOF_EVERY));
+        if is_fresh || !self.is_owner || !self.can_read_back() {
+            return None;
+        }
+        let reader = Reader::new(self.store().clone(), self.uploader.keys.clone());
+        let (newest, lost, at) = (newest.clone(), self.lost.clone(), self.now);
+        let lock = self.dir.tree_lock.clone();
+        Some(async move {
+            // A restore has only the metadata in the store.
+            let catalog = Catalog::read(&reader.store).await?;
+            let snapshot = newest.piece.first_zxid;
+            let work = move || {
+                let _tree = lock.blocking_lock();
+                read_back(&reader, &catalog, &newest, &lost)
+            };
+            let zxid = spawn_blocking(work).await??;
+            Ok(Proof { snapshot, zxid, at })
+        })
+    }
+
+    /// Records the result of [`Archive::proof`]. After damage, the next pass repairs the backup.
+    ///
+    /// # Errors
+    /// The error of the proof, or the store.
+    pub async fn record_proof(
+        &mut self,
+        proof: Result<Proof, BackupError>,
+    ) -> Result<(), BackupError> {
+        match proof {
+            Ok(proof) if self.is_owner => {
+                let was_settled = std::mem::take(&mut self.is_settled);
+                self.append(Entry {
+                    proof: Some(proof),
+                    ..Entry::default()
+                })
+                .await?;
+                self.is_settled = was_settled;
+                Ok(())
+            }
+            Ok(_) => Ok(()),
+            Err(error) => {
+                match error.lost_object() {
+                    Some(path) => {
+                        self.damaged.insert(path.to_owned());
+                        self.lost.insert(path.to_owned());
+                    }
+                    None => self.is_broken |= !error.is_of_store(),
+                }
+                Err(error)
+            }
+        }
+    }
+}
+
+/// Replays the newest snapshot with its logs. For a new snapshot, it also reads the logs that lead to it. It blocks.
+fn read_back(
+    reader: &Reader,
+    catalog: &Catalog,
+    newest: &Snapshot,
+    lost: &BTreeSet<String>,
+) -> Result<Zxid, BackupError> {
+    let manifest = manifest_path(newest.record.unwrap_or_default());
+    let undescribed = || BackupError::damaged(&manifest, "it cannot be read");
+    let position = catalog
+        .snapshots
+        .iter()
+        .rposition(|s| s.piece == newest.piece);
+    let position = position.filter(|_| !catalog.damaged.contains(&manifest));
+    let position = position.ok_or_else(undescribed)?;
+    let is_readable = |check: &Check| {
+        let is_sound = |piece: &Piece| piece.sha256.is_some() && !lost.contains(&piece.path);
+        check.route.snapshot.recipients == newest.recipients && check.route.pieces().all(is_sound)
+    };
+    let previous = position.checked_sub(1).filter(|_| newest.proven.is_none());
+    let previous = previous.and_then(|position| catalog.check(position)?.ok());
+    match previous.filter(is_readable).map(|check| check.run(reader)) {
+        // A lost object can be repaired. Any other fault there does not concern the newest state.
+        Some(Err(error)) if error.lost_object().is_some() => return Err(error),
+        Some(Err(error)) => warn!("an earlier part of the backup was read back: {error}"),
+        Some(Ok(_)) | None => {}
+    }
+    catalog
+        .check(position)
+        .ok_or_else(undescribed)??
+        .run(reader)
+}

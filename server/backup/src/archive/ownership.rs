@@ -1,0 +1,183 @@
+//! Checks that an agent may write to a folder: one ensemble, one agent, and the right key.
+//!
+//! A live agent appends a record in each pass. Another agent watches the journal for some passes before it takes over.
+//! Safety does not depend on that wait, because only one agent can create the next record.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::{Archive, Observation};
+use crate::download::Reader;
+use crate::error::BackupError;
+use crate::format::Writer;
+use crate::journal::Journal;
+use crate::succession::{Candidate, Refusal};
+
+/// An agent counts as gone after so many of its passes without a record, and some slack.
+const PASSES: u32 = 3;
+const SLACK_MAX: Duration = Duration::from_secs(5);
+/// The longest time between passes that a record may claim.
+const INTERVAL_MAX: Duration = Duration::from_secs(3600);
+const POLL_MAX: Duration = Duration::from_secs(1);
+
+/// A file in `dataDir` with the id of a history whose agent was alive beside this restored server.
+const COPY_FILE: &str = "quorate-backup.copy";
+
+impl Archive {
+    /// Prepares a pass: reloads the journal if it has changed, and refuses a server or key that does not fit.
+    pub(super) async fn admit(&mut self, seen: &Observation) -> Result<(), BackupError> {
+        self.now = seen.asked_at;
+        self.writer.place.ensemble.clone_from(&seen.ensemble_id);
+        let was_settled = std::mem::take(&mut self.is_settled);
+        if !self.journal.is_intact().await? || !was_settled && self.journal.has_grown().await? {
+            self.reload().await?;
+        }
+        let checked = self.candidate(seen).check_id(self.catalog());
+        checked.map_err(|refusal| self.refused(refusal))?;
+        if let Some(archived) = self.catalog().last_known().filter(|z| *z > seen.committed) {
+            return Err(BackupError::Behind {
+                url: self.store().url().to_owned(),
+                archived,
+                committed: seen.committed,
+            });
+        }
+        if !self.is_owner {
+            self.check_keys().await?;
+        }
+        Ok(())
+    }
+
+    async fn reload(&mut self) -> Result<(), BackupError> {
+        let journal = Journal::load(self.store()).await?;
+        if journal.next < self.journal.next {
+            warn!("records have vanished from {}", self.store().url());
+        }
+        self.journal = journal;
+        (self.is_owner, self.audited_at) = (false, None);
+        Ok(())
+    }
+
+    pub(super) fn candidate(&self, seen: &Observation) -> Candidate<'_> {
+        Candidate {
+            place: &self.writer.place,
+            committed: seen.committed,
+            after_restore: self.options.after_restore,
+        }
+    }
+
+    pub(super) fn refused(&self, why: Refusal) -> BackupError {
+        let url = self.store().url().to_owned();
+        BackupError::OtherEnsemble { url, why }
+    }
+
+    /// New keys must include one of the backup's. That tells a rotation from the wrong file.
+    async fn check_keys(&self) -> Result<(), BackupError> {
+        let catalog = self.catalog();
+        let Some(newest) = catalog.newest_snapshot() else {
+            return Ok(());
+        };
+        let log = catalog.logs.last().map(|log| &log.piece);
+        let log = log.filter(|piece| piece.is_encrypted());
+        let (own, known) = (self.recipients(), &newest.recipients);
+        let fits = match &self.uploader.keys {
+            None => !newest.piece.is_encrypted() && log.is_none(),
+            Some(_) if !known.is_empty() => own.iter().any(|key| known.contains(key)),
+            // Format 1 has not recorded the recipients.
+            Some(keys) if newest.piece.is_encrypted() && keys.can_decrypt() => {
+                let reader = Reader::new(self.store().clone(), Some(keys.clone()));
+                reader.has_key_for(log.unwrap_or(&newest.piece)).await?
+            }
+            Some(_) => true,
+        };
+        if !fits {
+            return Err(BackupError::OtherKey {
+                url: self.store().url().to_owned(),
+                recipients: known.clone(),
+            });
+        }
+        if own != *known && (newest.record.is_some() || !newest.piece.is_encrypted()) {
+            warn!(
+                "the keys have changed to {}; existing objects stay as they are until they expire",
+                own.join(", ")
+            );
+        }
+        Ok(())
+    }
+
+    /// Takes the folder. A fork waits also in the same place, where a copy can have the names of the original.
+    pub(super) async fn acquire(&mut self, is_fork: bool) -> Result<(), BackupError> {
+        if self.is_owner {
+            return Ok(());
+        }
+        let (copy_file, history) = (
+            self.data_dir.join(COPY_FILE),
+            self.catalog().newest_snapshot(),
+        );
+        let history = history.map(|s| s.history.id.clone()).unwrap_or_default();
+        if is_fork && std::fs::read_to_string(&copy_file).is_ok_and(|id| id == history) {
+            return Err(self.refused(Refusal::Copy(copy_file.display().to_string())));
+        }
+        let is_rival = |other: &&Writer| {
+            !other.ended
+                && other.process != self.writer.process
+                && (is_fork || !other.place.is_same(&self.writer.place))
+        };
+        if let Some(other) = self.catalog().writer.as_ref().filter(is_rival).cloned()
+            && self.is_alive(&other).await?
+        {
+            return Err(self
+                .yield_to(&other, is_fork.then_some((copy_file, history)))
+                .await?);
+        }
+        self.is_owner = true;
+        Ok(())
+    }
+
+    /// The error after the journal has grown during the wait. A copy remembers the original, or it would take over during
+    /// that agent's next restart.
+    async fn yield_to(
+        &mut self,
+        other: &Writer,
+        copy: Option<(PathBuf, String)>,
+    ) -> Result<BackupError, BackupError> {
+        if let Some((file, history)) = copy
+            && let Err(e) = std::fs::write(&file, history)
+        {
+            warn!("cannot write {}: {e}", file.display());
+        }
+        self.reload().await?;
+        let (url, last) = (
+            self.store().url().to_owned(),
+            self.catalog().writer.as_ref(),
+        );
+        Ok(match last.is_some_and(|writer| writer.ended) {
+            true => BackupError::Conflict { name: url },
+            false => BackupError::OtherAgent {
+                url,
+                other: other.place.to_string(),
+            },
+        })
+    }
+
+    async fn is_alive(&self, other: &Writer) -> Result<bool, BackupError> {
+        let every = Duration::from_millis(other.every_ms).min(INTERVAL_MAX);
+        let patience = every * PASSES + SLACK_MAX.min(every * 5);
+        info!(
+            "another agent, {}, wrote to {}; waiting up to {} s to see whether it still does",
+            other.place,
+            self.store().url(),
+            patience.as_secs()
+        );
+        let end = Instant::now() + patience;
+        while Instant::now() < end {
+            sleep(every.min(POLL_MAX)).await;
+            if self.journal.has_grown().await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,283 @@
+//! Reads the data objects of a backup, checks them, and replays them. No disk holds a copy.
+
+use std::io::{self, Cursor, Read};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use futures::{Stream, StreamExt, stream};
+use sha2::{Digest, Sha256};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use zk_storage::RecoverySink;
+use zk_storage::inspect::{self, follows};
+use zk_wire::Zxid;
+use zk_wire::txn::Txn;
+
+use crate::catalog::Route;
+use crate::error::BackupError;
+use crate::format::{Piece, sha256, to_hex};
+use crate::keys::{Keys, SUFFIX};
+use crate::replay::Replay;
+use crate::store::{Download, LOG_LEN_MAX, Store};
+
+/// Logs that are fetched at once.
+const FETCHES: usize = 8;
+
+/// More than the header of an encrypted object has.
+const HEADER_LEN_MAX: usize = 64 << 10;
+
+/// Receives the progress of a restore.
+pub trait Progress: Send + Sync + std::fmt::Debug {
+    /// The state after `zxid` is to be restored. `reason` explains a choice that is not obvious.
+    fn chosen(&self, _zxid: Zxid, _reason: Option<&str>) {}
+    /// A replay begins that reads so many bytes.
+    fn start(&self, _bytes: u64) {}
+    /// So many more bytes were read.
+    fn advance(&self, _bytes: u64) {}
+}
+
+impl Progress for () {}
+
+/// Read access to a backup.
+#[derive(Debug, Clone)]
+pub struct Reader {
+    /// Where the backup is.
+    pub store: Store,
+    /// The keys, if it is encrypted.
+    pub keys: Option<Arc<Keys>>,
+    /// The observer of downloads.
+    pub progress: Arc<dyn Progress>,
+}
+
+/// The transactions of a log object.
+pub(crate) type Records = Vec<(Txn, Bytes)>;
+
+impl Reader {
+    /// A reader without an observer.
+    #[must_use]
+    pub fn new(store: Store, keys: Option<Arc<Keys>>) -> Self {
+        Self {
+            store,
+            keys,
+            progress: Arc::new(()),
+        }
+    }
+
+    /// The stored bytes of a log, checked.
+    pub(crate) async fn fetch(&self, piece: &Piece) -> Result<Bytes, BackupError> {
+        let found = self.store.read(&piece.path, LOG_LEN_MAX).await?;
+        let stored = found.ok_or_else(|| missing(piece))?;
+        check_size(piece, stored.len() as u64)?;
+        check_sum(piece, &sha256(&stored))?;
+        self.progress.advance(piece.size);
+        Ok(stored)
+    }
+
+    pub(crate) fn decode(&self, piece: &Piece, stored: Bytes) -> Result<Records, BackupError> {
+        decode_log(self.keys.as_deref(), &piece.path, stored)
+    }
+
+    /// False if the object's header shows that it is encrypted for other keys.
+    pub(crate) async fn has_key_for(&self, piece: &Piece) -> Result<bool, BackupError> {
+        let Some(mut download) = self.store.download(&piece.path).await? else {
+            return Ok(true);
+        };
+        let mut head = Vec::new();
+        while head.len() < HEADER_LEN_MAX
+            && let Some(chunk) = download.next().await?
+        {
+            head.extend_from_slice(&chunk);
+        }
+        let opened = decrypted(self.keys.as_deref(), &piece.path, Cursor::new(head));
+        let error = opened.err().map(|e| BackupError::of_io(&piece.path, e));
+        Ok(!matches!(error, Some(BackupError::Encrypted { .. })))
+    }
+
+    /// Fetches logs in the given order, several at once. They stay encoded, which takes less memory.
+    pub(crate) fn logs(
+        &self,
+        pieces: Vec<Piece>,
+    ) -> impl Stream<Item = Result<Bytes, BackupError>> + Send + Unpin + use<> {
+        let reader = self.clone();
+        let fetch = move |piece: Piece| {
+            let reader = reader.clone();
+            async move { reader.fetch(&piece).await }
+        };
+        stream::iter(pieces).map(fetch).buffered(FETCHES).boxed()
+    }
+
+    /// Replays a route. It blocks, and needs a runtime beside it.
+    ///
+    /// # Errors
+    /// [`BackupError::Unreachable`] if a log is at fault; otherwise the snapshot's damage, or the store.
+    pub(crate) fn replay(&self, route: &Route) -> Result<Replay, BackupError> {
+        let runtime = Handle::current();
+        self.progress.start(route.pieces().map(|p| p.size).sum());
+        let mut replay = Replay::default();
+        self.load(&runtime, &route.snapshot.piece, &mut replay)?;
+        let (sender, mut fetched) = mpsc::channel(1);
+        let mut logs = self.logs(route.logs.iter().map(|(p, _)| p.clone()).collect());
+        runtime.spawn(async move {
+            while let Some(log) = logs.next().await
+                && sender.send(log).await.is_ok()
+            {}
+        });
+        let limit = (!route.is_open_ended).then_some(route.target);
+        let mut has_passed = false;
+        for (piece, after) in &route.logs {
+            if has_passed || limit.is_some_and(|limit| replay.last() >= limit) {
+                break;
+            }
+            let reached = replay.last();
+            let stored = fetched
+                .blocking_recv()
+                .unwrap_or_else(|| Err(missing(piece)));
+            let records = stored.and_then(|stored| self.decode(piece, stored));
+            let applied = records.and_then(|r| apply(&mut replay, piece, *after, r, limit));
+            has_passed = applied.map_err(|error| error.after(reached))?;
+        }
+        // The start of an epoch has a zxid without a transaction.
+        if replay.last() < route.target && !(has_passed && route.target.counter() == 0) {
+            return Err(BackupError::NoSuchZxid {
+                zxid: route.target,
+                before: replay.last(),
+            });
+        }
+        replay.check()?;
+        Ok(replay)
+    }
+
+    fn load(&self, runtime: &Handle, piece: &Piece, into: &mut Replay) -> Result<(), BackupError> {
+        let open = || {
+            let found = runtime.block_on(self.store.download(&piece.path));
+            let download = found.and_then(|found| found.ok_or_else(|| missing(piece)));
+            let download = download.map_err(BackupError::into_io)?;
+            check_size(piece, download.size).map_err(BackupError::into_io)?;
+            let checked = Checked {
+                runtime: runtime.clone(),
+                download,
+                chunk: Bytes::new(),
+                sum: Sha256::new(),
+                piece: piece.clone(),
+                progress: self.progress.clone(),
+            };
+            decrypted(self.keys.as_deref(), &piece.path, checked)
+        };
+        let name = piece.name();
+        let name = Path::new(name.strip_suffix(SUFFIX).unwrap_or(name));
+        into.begin(piece.first_zxid);
+        let end =
+            inspect::read_snapshot_stream(name, piece.plain_size, open, &mut |i| into.item(i));
+        let end = end.map_err(|error| BackupError::of_storage(&piece.path, error))?;
+        (into.end_snapshot(end.digest)).map_err(|why| BackupError::damaged(&piece.path, why))
+    }
+}
+
+/// Applies a log up to `limit`; returns whether a record proves that its next transaction is after `limit`.
+fn apply(
+    replay: &mut Replay,
+    piece: &Piece,
+    after: Option<Zxid>,
+    records: Records,
+    limit: Option<Zxid>,
+) -> Result<bool, BackupError> {
+    let reached = replay.last();
+    let gap = BackupError::Gap {
+        after: reached,
+        until: piece.first_zxid,
+    };
+    if after.is_some_and(|after| after > reached) {
+        return Err(gap);
+    }
+    for (txn, raw) in records {
+        let (zxid, last) = (txn.header.zxid, replay.last());
+        if zxid <= reached {
+            continue;
+        }
+        // Without a record, only a digest shows that the previous epoch is complete.
+        let is_proven = after.is_some() || last.next() == Some(zxid) || txn.digest.is_some();
+        if !follows(last, zxid) || !is_proven {
+            return Err(gap);
+        }
+        if limit.is_some_and(|limit| zxid > limit) {
+            return Ok(after.is_some());
+        }
+        (replay.txn(txn, raw)).map_err(|why| BackupError::damaged(&piece.path, why))?;
+    }
+    Ok(false)
+}
+
+pub(crate) fn decode_log(
+    keys: Option<&Keys>,
+    path: &str,
+    stored: Bytes,
+) -> Result<Records, BackupError> {
+    let mut plain = Vec::new();
+    let read =
+        decrypted(keys, path, Cursor::new(stored)).and_then(|mut r| r.read_to_end(&mut plain));
+    read.map_err(|error| BackupError::of_io(path, error))?;
+    inspect::decode_log(Path::new(path), plain.into()).map_err(|e| BackupError::of_storage(path, e))
+}
+
+fn decrypted<R: Read + 'static>(
+    keys: Option<&Keys>,
+    path: &str,
+    raw: R,
+) -> io::Result<Box<dyn Read>> {
+    if !path.ends_with(SUFFIX) {
+        return Ok(Box::new(raw));
+    }
+    let Some(keys) = keys else {
+        let (name, why) = (path.to_owned(), "there is no key".to_owned());
+        return Err(BackupError::Encrypted { name, why }.into_io());
+    };
+    Ok(Box::new(keys.decrypt(path, raw)?))
+}
+
+fn missing(piece: &Piece) -> BackupError {
+    let name = piece.path.clone();
+    BackupError::Missing { name }
+}
+
+fn check_size(piece: &Piece, found: u64) -> Result<(), BackupError> {
+    if found == piece.size {
+        return Ok(());
+    }
+    let why = format!("it has {found} bytes, and had {}", piece.size);
+    Err(BackupError::damaged(&piece.path, why))
+}
+
+fn check_sum(piece: &Piece, found: &str) -> Result<(), BackupError> {
+    match piece.sha256.as_ref().is_none_or(|known| known == found) {
+        true => Ok(()),
+        false => Err(BackupError::damaged(&piece.path, "its checksum is wrong")),
+    }
+}
+
+/// A blocking reader of a download, which compares the checksum at the end.
+struct Checked {
+    runtime: Handle,
+    download: Download,
+    chunk: Bytes,
+    sum: Sha256,
+    piece: Piece,
+    progress: Arc<dyn Progress>,
+}
+
+impl Read for Checked {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty() {
+            let next = self.runtime.block_on(self.download.next());
+            let Some(chunk) = next.map_err(BackupError::into_io)? else {
+                let found = to_hex(&self.sum.clone().finalize());
+                check_sum(&self.piece, &found).map_err(BackupError::into_io)?;
+                return Ok(0);
+            };
+            self.sum.update(&chunk);
+            self.progress.advance(chunk.len() as u64);
+            self.chunk = chunk;
+        }
+        (&mut self.chunk).reader().read(out)
+    }
+}

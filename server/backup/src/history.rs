@@ -1,0 +1,218 @@
+//! Searches the logs of a backup for the changes of a subtree, newest first.
+
+use futures::StreamExt;
+use jiff::{SignedDuration, Timestamp};
+use zk_wire::txn::{Txn, TxnBody};
+use zk_wire::{SessionId, Zxid};
+
+use crate::catalog::Catalog;
+use crate::download::Reader;
+use crate::error::BackupError;
+use crate::format::{Log, timestamp};
+
+/// The longest pause between two deletions that count as one recursive delete.
+const SWEEP_PAUSE_MAX: SignedDuration = SignedDuration::from_secs(60);
+
+/// The kind of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    /// The node was created.
+    Create,
+    /// Its data was set.
+    SetData,
+    /// Its ACL was set.
+    SetAcl,
+    /// It was deleted.
+    Delete,
+    /// It was ephemeral, and its session ended.
+    SessionEnd,
+}
+
+/// A change of one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    /// The transaction.
+    pub zxid: Zxid,
+    /// The state before it.
+    pub before: Zxid,
+    /// Its time, by the leader's clock.
+    pub time: Timestamp,
+    /// The session that made it; 0 for the server itself.
+    pub session: SessionId,
+    /// Its kind.
+    pub operation: Operation,
+    /// The node.
+    pub path: String,
+}
+
+fn is_within(path: &str, root: &str) -> bool {
+    let rest = path.strip_prefix(root.trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn operations(body: &TxnBody) -> Vec<(Operation, &str)> {
+    match body {
+        TxnBody::Create(create) => vec![(Operation::Create, &create.path)],
+        TxnBody::SetData { path, .. } => vec![(Operation::SetData, path)],
+        TxnBody::SetAcl { path, .. } => vec![(Operation::SetAcl, path)],
+        TxnBody::Delete { path, .. } => vec![(Operation::Delete, path)],
+        TxnBody::CloseSession { paths } => (paths.iter().flatten())
+            .map(|path| (Operation::SessionEnd, path.as_str()))
+            .collect(),
+        TxnBody::Multi(ops) if !ops.iter().any(|op| matches!(op, TxnBody::Error { .. })) => {
+            ops.iter().flat_map(operations).collect()
+        }
+        TxnBody::Multi(_)
+        | TxnBody::CreateSession { .. }
+        | TxnBody::Error { .. }
+        | TxnBody::Check { .. } => Vec::new(),
+    }
+}
+
+/// The changes below `root` in one log, newest first.
+fn changes_in<'a>(log: &Log, txns: impl Iterator<Item = &'a Txn>, root: &str) -> Vec<Change> {
+    let (mut found, mut before) = (Vec::new(), log.after);
+    for Txn { header, body, .. } in txns {
+        let within = operations(body).into_iter();
+        let within = within.filter(|(_, path)| is_within(path, root));
+        found.extend(within.map(|(operation, path)| Change {
+            zxid: header.zxid,
+            before,
+            time: timestamp(header.time_ms),
+            session: header.session,
+            operation,
+            path: path.to_owned(),
+        }));
+        before = header.zxid;
+    }
+    found.reverse();
+    found
+}
+
+/// Gives each log's changes to `visit`, newest first, until it returns false.
+async fn search(
+    reader: &Reader,
+    logs: &[&Log],
+    root: &str,
+    mut visit: impl FnMut(&Log, Vec<Change>) -> bool,
+) -> Result<(), BackupError> {
+    let newest_first = || logs.iter().rev();
+    (reader.progress).start(logs.iter().map(|log| log.piece.size).sum());
+    let mut fetched = reader.logs(newest_first().map(|log| log.piece.clone()).collect());
+    for log in newest_first() {
+        let stored = fetched.next().await.transpose()?.unwrap_or_default();
+        let records = reader.decode(&log.piece, stored)?;
+        let txns = records.iter().map(|(txn, _)| txn);
+        if !visit(log, changes_in(log, txns, root)) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The newest `limit` changes of `root` and its subtree that are not older than `since`, oldest first.
+///
+/// # Errors
+/// The store, or a log that cannot be read.
+pub async fn changes(
+    reader: &Reader,
+    catalog: &Catalog,
+    root: &str,
+    since: Option<Timestamp>,
+    limit: usize,
+) -> Result<Vec<Change>, BackupError> {
+    let is_recent = |time: Timestamp| since.is_none_or(|since| time >= since);
+    let logs: Vec<&Log> = catalog
+        .logs
+        .iter()
+        .filter(|l| is_recent(l.latest))
+        .collect();
+    let mut found = Vec::new();
+    search(reader, &logs, root, |_, changes| {
+        found.extend(changes.into_iter().filter(|change| is_recent(change.time)));
+        found.len() < limit
+    })
+    .await?;
+    found.truncate(limit);
+    found.reverse();
+    Ok(found)
+}
+
+/// The deletions that ended with that of a subtree's root. Clients delete a subtree in many transactions, leaves first.
+#[derive(Debug)]
+pub(crate) struct Sweep {
+    pub(crate) first: Change,
+    pub(crate) nodes: u64,
+    /// Whether the start of the sweep has been found.
+    is_closed: bool,
+}
+
+impl Sweep {
+    /// Takes the next older change. The sweep is the deletions of one session, without a long pause or another change
+    /// by that session between them.
+    fn extend(&mut self, change: Change) {
+        self.close_before(change.time);
+        if self.is_closed || change.session != self.first.session {
+            return;
+        }
+        if change.operation == Operation::Delete {
+            (self.first, self.nodes) = (change, self.nodes + 1);
+        } else if change.zxid != self.first.zxid {
+            self.is_closed = true;
+        }
+    }
+
+    fn close_before(&mut self, time: Timestamp) {
+        self.is_closed |= self.first.time.duration_since(time) > SWEEP_PAUSE_MAX;
+    }
+}
+
+/// Finds the latest deletion of `root`.
+pub(crate) async fn last_sweep(
+    reader: &Reader,
+    catalog: &Catalog,
+    root: &str,
+) -> Result<Sweep, BackupError> {
+    let root = root.trim_end_matches('/');
+    let (mut sweep, mut reached) = (None::<Sweep>, None);
+    let logs: Vec<&Log> = catalog.logs.iter().collect();
+    search(reader, &logs, root, |log, changes| {
+        if sweep.is_some() && reached != Some(log.piece.last_zxid) {
+            return false;
+        }
+        for change in changes {
+            match &mut sweep {
+                Some(sweep) => sweep.extend(change),
+                None if change.operation == Operation::Delete && change.path == root => {
+                    sweep = Some(Sweep {
+                        first: change,
+                        nodes: 1,
+                        is_closed: false,
+                    });
+                }
+                None => {}
+            }
+        }
+        reached = Some(log.after);
+        sweep.as_mut().is_none_or(|sweep| {
+            sweep.close_before(log.earliest);
+            !sweep.is_closed
+        })
+    })
+    .await?;
+    let path = root.to_owned();
+    let Some(sweep) = sweep else {
+        return Err(BackupError::NotDeleted { path });
+    };
+    // The logs end here. A checkpoint with that state shows whether the sweep can have begun earlier.
+    let is_quiet = |time| sweep.first.time.duration_since(time) > SWEEP_PAUSE_MAX;
+    let mut at_start = catalog
+        .checkpoints
+        .iter()
+        .filter(|c| Some(c.zxid) == reached);
+    if sweep.is_closed || reached == Some(Zxid::ZERO) || at_start.any(|c| is_quiet(c.time)) {
+        return Ok(sweep);
+    }
+    let before = sweep.first.before;
+    Err(BackupError::SweepInGap { path, before })
+}

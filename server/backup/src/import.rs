@@ -1,0 +1,142 @@
+//! Reads a state from the directories of a stopped server, or from a single snapshot. All functions here block.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+use tracing::warn;
+use zk_storage::inspect::{read_snapshot, replay, snapshots, zxid_in_name};
+use zk_storage::{RecoverySink, StdFs};
+use zk_wire::Zxid;
+use zk_wire::snapshot::SnapshotItem;
+
+use crate::error::BackupError;
+use crate::format::timestamp;
+use crate::replay::Replay;
+use crate::restore::{Loaded, Target};
+use crate::server_dir::{Boundary, ServerDir, successor};
+use crate::timeline::Cut;
+
+/// Reads a server's directories. Whatever the server would start with is accepted. An earlier state must be proven to
+/// be committed, because an Apache server can keep proposals in its log that never were.
+pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded, BackupError> {
+    if !dir.has_log()? {
+        return Err(BackupError::NoLog(dir.snapshot_dir()?));
+    }
+    let (newest, base) = load(&dir, None)?;
+    let last = newest.last();
+    let highest = snapshots(&dir.snapshot_dir()?)?.first().map(|s| s.zxid);
+    let highest = highest.unwrap_or_default().max(last);
+    let zxid = match target {
+        Target::Newest => last,
+        Target::Zxid(zxid) if *zxid > last => return Err(BackupError::TooLate { last, at: None }),
+        Target::Zxid(zxid) => *zxid,
+        Target::Time(at) => find_time(&dir, *at, last)?,
+        Target::BeforeDelete(_) => return Err(BackupError::NoHistory(dir.snapshot_dir()?)),
+    };
+    if let Err(error) = newest.check() {
+        warn!("{error}; the server would start with this state nevertheless");
+    }
+    let (mut database, end_ms) = newest.finish();
+    let mut time_ms = end_ms;
+    if zxid < last {
+        drop(database);
+        let is_snapshot = (snapshots(&dir.snapshot_dir()?)?.iter()).any(|s| s.zxid == zxid);
+        if zxid < base && !is_snapshot && dir.is_committed(zxid, last)? != Boundary::Proven {
+            return Err(BackupError::Uncommitted(zxid));
+        }
+        let (earlier, _) = load(&dir, Some(zxid))?;
+        if earlier.last() != zxid {
+            let before = earlier.last();
+            return Err(BackupError::NoSuchZxid { zxid, before });
+        }
+        earlier.check()?;
+        (database, time_ms) = earlier.finish();
+    }
+    Ok(Loaded {
+        database,
+        time_ms,
+        highest,
+        end_ms,
+    })
+}
+
+/// Replays as a start of the server would; also returns the snapshot that it began with.
+fn load(dir: &ServerDir, limit: Option<Zxid>) -> Result<(Replay, Zxid), BackupError> {
+    let (data, mut sink) = (dir.snapshot_dir()?, Replay::default());
+    let oldest = snapshots(&data)?.last().map(|snapshot| snapshot.zxid);
+    if let Some((limit, first)) = limit.zip(oldest)
+        && limit < first
+    {
+        return Err(BackupError::TooEarly { first });
+    }
+    let found = replay(&StdFs, &data, &dir.log_dir()?, limit, &mut sink)?;
+    Ok((sink, found.snapshot.ok_or(BackupError::NoSnapshot(data))?))
+}
+
+/// The last transaction up to `at`, in a log that may have holes. `last` is the server's newest state.
+fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupError> {
+    let all = snapshots(&dir.snapshot_dir()?)?;
+    let (mut cut, mut reached) = (Cut::default(), Zxid::ZERO);
+    'holes: loop {
+        for record in dir.records(successor(reached), last)? {
+            match record {
+                Ok((txn, _)) => {
+                    reached = txn.header.zxid;
+                    cut.push(reached, timestamp(txn.header.time_ms) > at);
+                }
+                Err(error) => {
+                    let next = all.iter().rev().find(|snapshot| snapshot.zxid > reached);
+                    reached = next.filter(|_| error.is_damage()).ok_or(error)?.zxid;
+                    continue 'holes;
+                }
+            }
+        }
+        break;
+    }
+    cut.check_order(at)?;
+    let until = cut.after.unwrap_or(last);
+    let before = cut.before.ok_or(BackupError::TooEarly { first: until })?;
+    let has_lasted = before == last
+        || cut.after.is_some_and(|after| before.next() == Some(after))
+        || dir.boundary(before, cut.after, last)? == Boundary::Proven;
+    match has_lasted {
+        true => Ok(before),
+        false => Err(BackupError::Gap {
+            after: before,
+            until,
+        }),
+    }
+}
+
+/// Reads a snapshot file.
+pub(crate) fn from_file(file: &Path, target: &Target) -> Result<Loaded, BackupError> {
+    if *target != Target::Newest {
+        return Err(BackupError::OneState(file.to_owned()));
+    }
+    let (mut highest, mut end_ms) = (Zxid::ZERO, 0);
+    let end = read_snapshot(file, &mut |_, item| {
+        if let SnapshotItem::Node { stat, .. } = item {
+            let newest = stat.czxid.max(stat.mzxid).max(stat.pzxid);
+            highest = highest.max(Zxid::from_wire(newest.max(0)));
+            end_ms = end_ms.max(stat.mtime);
+        }
+        Ok(())
+    })?;
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let of_digest = end.digest.map(|(zxid, _)| zxid);
+    // A fuzzy snapshot without its log has no exact state. It is taken as it is, under its highest zxid.
+    let zxid = zxid_in_name(&name).max(end.last_zxid).max(of_digest);
+    let zxid = zxid.unwrap_or(highest);
+    let mut sink = Replay::default();
+    sink.begin(zxid);
+    read_snapshot(file, &mut |_, item| sink.item(item))?;
+    let built = sink.end_snapshot(end.digest);
+    built.map_err(|why| BackupError::damaged(&name, why))?;
+    let (database, time_ms) = sink.finish();
+    Ok(Loaded {
+        database,
+        time_ms,
+        highest: highest.max(zxid),
+        end_ms,
+    })
+}

@@ -1,0 +1,239 @@
+//! Reads a backup's metadata into a [`Catalog`], and appends records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::catalog::{Catalog, Inventory};
+use crate::error::BackupError;
+use crate::format::{
+    BLOCK, EXTRA, Entry, FILES, FORMAT, JOURNAL, MANIFESTS, Record, Retained, Writer, index_path,
+    manifest_path, number_of, record_path,
+};
+use crate::legacy;
+use crate::store::{Created, Store};
+
+/// Objects that are read at once.
+const READS: usize = 8;
+
+/// The longest record or index that is read.
+const LEN_MAX: u64 = 16 << 20;
+
+/// The most records that are reported as missing.
+const MISSING_MAX: usize = 100;
+
+/// Records by number, each with its bytes.
+type Records = BTreeMap<u64, (Record, Bytes)>;
+
+/// The journal of a backup, as far as it was read or written.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    store: Store,
+    pub(crate) catalog: Catalog,
+    /// The number of the next record.
+    pub(crate) next: u64,
+    /// The intact records of the last block, for its index.
+    block: BTreeMap<u64, Bytes>,
+    /// `agent.json`, while no record follows format 1.
+    legacy_agent: Option<Bytes>,
+}
+
+impl Catalog {
+    /// Reads the metadata of a backup, and skips what is damaged.
+    ///
+    /// # Errors
+    /// The store, or a later format.
+    pub async fn read(store: &Store) -> Result<Self, BackupError> {
+        Ok(Journal::load(store).await?.catalog)
+    }
+}
+
+/// Lists a backup. The journal comes first: the data of a record that is listed has been written before.
+pub(crate) async fn inventory(store: &Store) -> Result<Inventory, BackupError> {
+    let mut all = Inventory::new();
+    for folder in [JOURNAL, MANIFESTS, FILES, EXTRA] {
+        all.extend(store.list(folder).await?);
+    }
+    Ok(all)
+}
+
+fn paths_in<'a>(inventory: &'a Inventory, folder: &'a str) -> impl Iterator<Item = &'a String> {
+    inventory
+        .keys()
+        .filter(move |path| path.starts_with(folder))
+}
+
+/// The intact records of these objects.
+async fn read_records(store: &Store, paths: Vec<String>) -> Result<Records, BackupError> {
+    let read = |path: String| async move {
+        match store.read(&path, LEN_MAX).await {
+            Ok(Some(raw)) => Record::decode_all(&path, &raw),
+            Ok(None) | Err(BackupError::Damaged { .. }) => Ok(Vec::new()),
+            Err(other) => Err(other),
+        }
+    };
+    let found = stream::iter(paths).map(read).buffer_unordered(READS);
+    let found = found.try_concat().await?.into_iter();
+    Ok(found.map(|(r, raw)| (r.number, (r, raw))).collect())
+}
+
+/// Reads the block that begins with `first`: from its index, and from single records where that is incomplete.
+async fn read_block(store: &Store, stored: &Inventory, first: u64) -> Result<Records, BackupError> {
+    let index = Some(index_path(first)).filter(|path| stored.contains_key(path));
+    let mut records = read_records(store, index.into_iter().collect()).await?;
+    let rest = (first..first + BLOCK).filter(|number| !records.contains_key(number));
+    let rest = rest.map(record_path).filter(|p| stored.contains_key(p));
+    let rest = rest.collect();
+    records.extend(read_records(store, rest).await?);
+    Ok(records)
+}
+
+impl Journal {
+    pub(crate) async fn load(store: &Store) -> Result<Self, BackupError> {
+        let stored = inventory(store).await?;
+        let mut journal = Self {
+            store: store.clone(),
+            catalog: Catalog::default(),
+            next: 0,
+            block: BTreeMap::new(),
+            legacy_agent: None,
+        };
+        let damaged_legacy = journal.load_legacy(&stored).await?;
+        let manifests = paths_in(&stored, MANIFESTS).filter(|path| number_of(path).is_some());
+        let manifests = read_records(store, manifests.cloned().collect()).await?;
+        let read = journal.load_records(&stored).await?;
+        let intact: BTreeSet<u64> = manifests.keys().copied().collect();
+        for (number, (record, _)) in manifests {
+            if number >= journal.next {
+                journal.next = number + 1;
+                journal.catalog.apply(record);
+            } else if let Some(snapshot) = record.entry.snapshot {
+                journal.catalog.add_snapshot(snapshot, Some(number));
+            }
+        }
+        let (catalog, next) = (&mut journal.catalog, journal.next);
+        catalog.drop_expired();
+        catalog.find_unrecorded(&stored);
+        let Retained { zxid, record } = catalog.retained;
+        let is_retained = |path: &String| legacy::zxid_of_manifest(path) >= Some(zxid);
+        let missing = (record..next).filter(|number| !read.contains(number));
+        // A manifest follows its record, so the last record may still be without one.
+        let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
+        let uncopied = numbers.filter(|number| number + 1 < next && !intact.contains(number));
+        catalog.damaged = (damaged_legacy.into_iter().filter(is_retained))
+            .chain(missing.take(MISSING_MAX).map(record_path))
+            .chain(uncopied.map(manifest_path))
+            .collect();
+        Ok(journal)
+    }
+
+    /// Returns the paths of damaged manifests.
+    async fn load_legacy(&mut self, stored: &Inventory) -> Result<Vec<String>, BackupError> {
+        let named = |path| Some((legacy::zxid_of_manifest(path)?, path));
+        let paths: BTreeMap<_, &str> = paths_in(stored, MANIFESTS)
+            .filter_map(|path| named(path.as_str()))
+            .collect();
+        let mut damaged = Vec::new();
+        for path in paths.into_values() {
+            // Retention may have been faster.
+            if let Some(raw) = self.store.read(path, legacy::MANIFEST_LEN_MAX).await? {
+                match legacy::manifest(path, &raw) {
+                    Some(manifest) => self.catalog.apply_legacy(manifest),
+                    None => damaged.push(path.to_owned()),
+                }
+            }
+        }
+        if stored.contains_key(legacy::AGENT) {
+            self.legacy_agent = self.store.read(legacy::AGENT, LEN_MAX).await?;
+        }
+        if let Some((writer, checkpoint)) = self.legacy_agent.as_deref().and_then(legacy::agent) {
+            self.catalog.writer = Some(writer);
+            self.catalog.checkpoints.extend(checkpoint);
+        }
+        Ok(damaged)
+    }
+
+    /// Returns the numbers of the intact records.
+    async fn load_records(&mut self, stored: &Inventory) -> Result<BTreeSet<u64>, BackupError> {
+        let numbers = paths_in(stored, JOURNAL).filter_map(|path| number_of(path));
+        let numbers: BTreeSet<u64> = numbers.collect();
+        self.next = numbers.last().map_or(0, |last| last + 1);
+        let blocks: BTreeSet<u64> = numbers.iter().map(|n| n - n % BLOCK).collect();
+        let store = &self.store.clone();
+        let blocks = stream::iter(blocks).map(|first| read_block(store, stored, first));
+        let mut blocks = blocks.buffered(READS);
+        let mut read = BTreeSet::new();
+        while let Some(records) = blocks.try_next().await? {
+            self.block.clear();
+            for (number, (record, raw)) in records {
+                self.catalog.apply(record);
+                self.block.insert(number, raw);
+                self.next = self.next.max(number + 1);
+                self.legacy_agent = None;
+                read.insert(number);
+            }
+        }
+        Ok(read)
+    }
+
+    /// Whether another agent has written since the journal was loaded, or a write has arrived that seemed to fail.
+    pub(crate) async fn has_grown(&self) -> Result<bool, BackupError> {
+        if let Some(known) = &self.legacy_agent
+            && self.store.read(legacy::AGENT, LEN_MAX).await?.as_ref() != Some(known)
+        {
+            return Ok(true);
+        }
+        self.store.exists(&record_path(self.next)).await
+    }
+
+    /// Whether the last intact record is still stored as it is known here.
+    pub(crate) async fn is_intact(&self) -> Result<bool, BackupError> {
+        let Some((number, known)) = self.block.last_key_value() else {
+            return Ok(true);
+        };
+        let found = self.store.read(&record_path(*number), LEN_MAX).await?;
+        Ok(found.as_ref() == Some(known))
+    }
+
+    /// Writes the next record and applies it.
+    ///
+    /// # Errors
+    /// The store, or [`BackupError::Conflict`] if the record exists.
+    pub(crate) async fn append(
+        &mut self,
+        writer: &Writer,
+        retained: Retained,
+        entry: Entry,
+    ) -> Result<(), BackupError> {
+        let number = self.next;
+        if let Some((first, _)) = self.block.first_key_value()
+            && first / BLOCK < number / BLOCK
+        {
+            let index: Vec<u8> = self.block.values().flatten().copied().collect();
+            let path = index_path(first - first % BLOCK);
+            // An existing index has the same records, or the reader takes the single ones.
+            self.store.create(&path, index.into()).await?;
+            self.block.clear();
+        }
+        let has_snapshot = entry.snapshot.is_some();
+        let record = Record {
+            format: FORMAT,
+            number,
+            writer: writer.clone(),
+            retained,
+            entry,
+        };
+        let (path, raw) = (record_path(number), record.encode()?);
+        if let Created::Taken(_) = self.store.create(&path, raw.clone()).await? {
+            return Err(BackupError::Conflict { name: path });
+        }
+        self.catalog.apply(record);
+        self.block.insert(number, raw.clone());
+        (self.next, self.legacy_agent) = (number + 1, None);
+        if has_snapshot {
+            self.store.create(&manifest_path(number), raw).await?;
+        }
+        Ok(())
+    }
+}

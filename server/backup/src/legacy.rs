@@ -1,0 +1,167 @@
+//! Reads the metadata of backup format 1.
+//!
+//! It has one manifest for each snapshot, which lists the logs after it, and `agent.json` with the agent's latest state.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use zk_wire::Zxid;
+
+use crate::format::{
+    Checkpoint, FILES, History, Log, Mark, Piece, Place, Proof, Snapshot, Start, Writer, file_name,
+    hex,
+};
+
+pub(crate) const AGENT: &str = "manifest/agent.json";
+
+/// The longest manifest that is read. That of a quiet ensemble grew by 0.7 MB a day.
+pub(crate) const MANIFEST_LEN_MAX: u64 = 1 << 30;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct File {
+    name: String,
+    size: u64,
+    plain_size: u64,
+    sha256: String,
+    #[serde(with = "hex")]
+    first_zxid: Zxid,
+    #[serde(with = "hex")]
+    last_zxid: Zxid,
+    earliest: Timestamp,
+    /// Of the last transaction, or when the server wrote the snapshot.
+    time: Timestamp,
+}
+
+impl File {
+    fn piece(&self) -> Piece {
+        Piece {
+            path: format!("{FILES}/{}", self.name),
+            size: self.size,
+            plain_size: self.plain_size,
+            sha256: Some(self.sha256.clone()),
+            first_zxid: self.first_zxid,
+            last_zxid: self.last_zxid,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Proven {
+    #[serde(with = "hex")]
+    zxid: Zxid,
+    at: Timestamp,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Manifest {
+    format: u32,
+    ensemble_id: Option<String>,
+    began: Timestamp,
+    after_gap: bool,
+    snapshot: File,
+    logs: Vec<File>,
+    proven: Option<Proven>,
+    marks: Vec<Mark>,
+}
+
+/// A manifest in the terms of format 2.
+pub(crate) struct Converted {
+    pub(crate) ensemble_id: Option<String>,
+    pub(crate) snapshot: Snapshot,
+    pub(crate) logs: Vec<Log>,
+    pub(crate) checkpoint: Checkpoint,
+    pub(crate) proof: Option<Proof>,
+}
+
+/// The snapshot that a manifest's path names.
+pub(crate) fn zxid_of_manifest(path: &str) -> Option<Zxid> {
+    let digits = file_name(path).strip_suffix(".json")?;
+    let zxid = u64::from_str_radix(digits, 16).ok()?;
+    (format!("{zxid:x}") == digits).then_some(Zxid::from_u64(zxid))
+}
+
+/// `None` if the manifest is damaged.
+pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
+    let manifest: Manifest = serde_json::from_slice(raw).ok()?;
+    let piece = manifest.snapshot.piece();
+    let mut logs: Vec<Log> = Vec::new();
+    for file in &manifest.logs {
+        let before = Zxid::from_u64(file.first_zxid.as_u64().saturating_sub(1));
+        let after = logs.last().map(|last| last.piece.last_zxid);
+        if after >= Some(file.first_zxid) {
+            continue;
+        }
+        logs.push(Log {
+            piece: file.piece(),
+            after: after.unwrap_or(before.min(piece.first_zxid)),
+            earliest: file.earliest,
+            latest: file.time.max(file.earliest),
+            time: file.time,
+            observed: None,
+            digest: None,
+            mark: None,
+            record: 0,
+        });
+    }
+    let is_valid = manifest.format == 1
+        && zxid_of_manifest(path) == Some(piece.first_zxid)
+        && piece.is_well_formed()
+        && logs.iter().all(|log| log.piece.is_well_formed());
+    is_valid.then(|| Converted {
+        ensemble_id: manifest.ensemble_id,
+        logs,
+        checkpoint: Checkpoint {
+            time: manifest.snapshot.time,
+            zxid: piece.last_zxid,
+            record: 0,
+        },
+        proof: manifest.proven.map(|proven| Proof {
+            snapshot: piece.first_zxid,
+            zxid: proven.zxid,
+            at: proven.at,
+        }),
+        snapshot: Snapshot {
+            piece,
+            uploaded: manifest.began,
+            start: match manifest.after_gap {
+                true => Start::Gap,
+                false => Start::Continued,
+            },
+            history: History::default(),
+            recipients: Vec::new(),
+            digest: None,
+            marks: manifest.marks,
+            record: None,
+            proven: None,
+        },
+    })
+}
+
+/// The content of `agent.json`; `None` if it is damaged.
+pub(crate) fn agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Agent {
+        place: Place,
+        process: String,
+        every_seconds: u64,
+        complete_until: Option<Timestamp>,
+        #[serde(with = "hex")]
+        archived_zxid: Zxid,
+        ended: bool,
+    }
+    let agent: Agent = serde_json::from_slice(raw).ok()?;
+    let checkpoint = agent.complete_until.map(|time| Checkpoint {
+        time,
+        zxid: agent.archived_zxid,
+        record: 0,
+    });
+    let writer = Writer {
+        place: agent.place,
+        process: agent.process,
+        every_ms: agent.every_seconds.saturating_mul(1000),
+        ended: agent.ended,
+    };
+    Some((writer, checkpoint))
+}

@@ -1,0 +1,469 @@
+//! Reads the files of a running server, and proves that its log continues a backup.
+//!
+//! Within an epoch, zxids are proof enough: Zab commits in order, so every transaction before a committed one is
+//! committed. At the end of an epoch they are not. An Apache server that receives a snapshot from its leader keeps its old
+//! log, which then lacks transactions, or ends with proposals that were never committed.
+//!
+//! Such a snapshot is named between the two parts of the log. Servers purge their oldest snapshots first, so it still
+//! exists while an older one does. The end of an epoch is therefore accepted if a snapshot precedes it, none lies
+//! between it and the next transaction, and that transaction's digest matches the replayed state.
+//!
+//! All functions here block.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tracing::warn;
+use zk_core::db::Database;
+use zk_storage::inspect::{
+    encode_record, file_header, follows, replay, snapshots, transactions, version_dir,
+};
+use zk_storage::{RecoverySink, StdFs, TxnIter};
+use zk_wire::Zxid;
+use zk_wire::snapshot::SnapshotItem;
+use zk_wire::txn::{CreateKind, Txn, TxnBody};
+
+use crate::archive::Observation;
+use crate::catalog::End;
+use crate::error::BackupError;
+use crate::format::{Log, Mark, Piece, timestamp};
+use crate::replay::Replay;
+use crate::succession::Sample;
+
+/// A log object is complete at this size, which bounds the memory and the cost of a failed upload.
+const BATCH_LEN: usize = 8 << 20;
+
+/// Held while a whole tree is in memory, so that an agent never has two.
+pub(crate) type TreeLock = Arc<Mutex<()>>;
+
+/// The content of a log object.
+#[derive(Debug, Clone)]
+pub(crate) struct Batch {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) first: Zxid,
+    pub(crate) last: Zxid,
+    earliest: Timestamp,
+    latest: Timestamp,
+    pub(crate) time: Timestamp,
+    digest: Option<u64>,
+    mark: Option<Mark>,
+}
+
+impl Batch {
+    /// `None` without transactions.
+    pub(crate) fn of(records: impl IntoIterator<Item = (Txn, Bytes)>) -> Option<Self> {
+        let mut records = records.into_iter();
+        let (txn, raw) = records.next()?;
+        let mut batch = Self::starting_with(&txn, &raw);
+        records.for_each(|(txn, raw)| batch.push(&txn, &raw));
+        Some(batch)
+    }
+
+    fn starting_with(txn: &Txn, raw: &[u8]) -> Self {
+        let (zxid, time) = (txn.header.zxid, timestamp(txn.header.time_ms));
+        let mut batch = Self {
+            bytes: file_header().to_vec(),
+            first: zxid,
+            last: zxid,
+            earliest: time,
+            latest: time,
+            time,
+            digest: None,
+            mark: None,
+        };
+        batch.push(txn, raw);
+        batch
+    }
+
+    fn push(&mut self, txn: &Txn, raw: &[u8]) {
+        let time = timestamp(txn.header.time_ms);
+        encode_record(raw, &mut self.bytes);
+        (self.last, self.time, self.digest) = (txn.header.zxid, time, txn.digest);
+        (self.earliest, self.latest) = (self.earliest.min(time), self.latest.max(time));
+        self.mark = self.mark.or_else(|| mark_of(txn));
+    }
+
+    pub(crate) fn describe(&self, piece: Piece, after: Zxid, observed: Timestamp) -> Log {
+        Log {
+            piece,
+            after,
+            earliest: self.earliest,
+            latest: self.latest,
+            time: self.time,
+            observed: Some(observed),
+            digest: self.digest,
+            mark: self.mark,
+            record: 0,
+        }
+    }
+}
+
+fn mark_of(txn: &Txn) -> Option<Mark> {
+    let creates =
+        |body: &TxnBody| matches!(body, TxnBody::Create(c) if c.kind == CreateKind::Persistent);
+    let is_in_multi = matches!(&txn.body, TxnBody::Multi(ops) if ops.iter().any(creates));
+    (creates(&txn.body) || is_in_multi).then(|| Mark {
+        czxid: txn.header.zxid.to_wire(),
+        ctime: txn.header.time_ms,
+    })
+}
+
+/// What follows the end of a backup in the server's files.
+#[derive(Debug)]
+pub(crate) enum Tail {
+    /// Nothing that is committed.
+    UpToDate,
+    /// The next committed transactions.
+    Batch(Box<Batch>),
+    /// The continuity cannot be proven. `is_anchored`: the server has the backup's last state.
+    Gap { is_anchored: bool },
+    /// The server has another transaction or state at that zxid.
+    Diverged,
+}
+
+/// What is known of the end of an epoch in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Boundary {
+    /// The next transaction follows it directly in the ensemble's history.
+    Proven,
+    Unproven,
+    /// The server has not logged the next transaction yet.
+    Pending,
+}
+
+/// A state that was replayed from the server's files.
+pub(crate) struct State {
+    pub(crate) database: Database,
+    pub(crate) sample: Sample,
+    /// The oldest exact state of that replay.
+    pub(crate) first_exact: Zxid,
+    _lock: OwnedMutexGuard<()>,
+}
+
+impl State {
+    /// Frees the tree.
+    pub(crate) fn into_sample(self) -> Sample {
+        self.sample
+    }
+}
+
+/// The directories of a server.
+#[derive(Debug, Clone)]
+pub(crate) struct ServerDir {
+    data: PathBuf,
+    /// `dataLogDir`, if it was given.
+    log: Option<PathBuf>,
+    pub(crate) tree_lock: TreeLock,
+    /// The state in which the server was last seen to have the backup's end.
+    anchor: Option<Zxid>,
+    /// A transaction at the end of its epoch that is proven to be committed.
+    proven: Option<Zxid>,
+}
+
+impl ServerDir {
+    pub(crate) fn new(data: &Path, log: Option<&Path>) -> Self {
+        Self {
+            data: data.to_owned(),
+            log: log.map(Path::to_owned),
+            tree_lock: TreeLock::default(),
+            anchor: None,
+            proven: None,
+        }
+    }
+
+    pub(crate) fn snapshot_dir(&self) -> Result<PathBuf, BackupError> {
+        Ok(version_dir(&self.data)?)
+    }
+
+    pub(crate) fn log_dir(&self) -> Result<PathBuf, BackupError> {
+        Ok(version_dir(self.log.as_ref().unwrap_or(&self.data))?)
+    }
+
+    pub(crate) fn records(&self, first: Zxid, last: Zxid) -> Result<TxnIter<StdFs>, BackupError> {
+        Ok(transactions(&StdFs, &self.log_dir()?, first, last)?)
+    }
+
+    /// Whether the log directory is known to be the right one: it was given, or it has transactions.
+    pub(crate) fn has_log(&self) -> Result<bool, BackupError> {
+        let all = || self.records(Zxid::ZERO, Zxid::from_u64(u64::MAX));
+        Ok(self.log.is_some() || all()?.next().is_some())
+    }
+
+    /// Reads what follows `end`.
+    ///
+    /// # Errors
+    /// [`BackupError::LogBehind`] while the log lacks committed transactions, or the file system.
+    pub(crate) fn read_after(&mut self, end: End, seen: &Observation) -> Result<Tail, BackupError> {
+        let committed = seen.committed;
+        if committed == end.zxid && self.anchor == Some(committed) {
+            return Ok(Tail::UpToDate);
+        }
+        let mut records = self.records(end.zxid, committed)?.peekable();
+        let is_end = |(txn, _): &(Txn, Bytes)| txn.header.zxid == end.zxid;
+        let logged = records.next_if(|record| record.as_ref().is_ok_and(is_end));
+        let by_log = logged.and_then(|record| matches_end(&record.ok()?.0, end));
+        if by_log.is_none() {
+            records = self.records(successor(end.zxid), committed)?.peekable();
+        }
+        let is_idle = self.anchor == Some(end.zxid) && records.peek().is_none();
+        match by_log.or(is_idle.then_some(true)) {
+            Some(true) => {}
+            Some(false) => return Ok(Tail::Diverged),
+            None => match self.digest_at(end.zxid)?.zip(end.digest) {
+                Some((found, known)) if found == known => {}
+                Some(_) => return Ok(Tail::Diverged),
+                None => return Ok(Tail::Gap { is_anchored: false }),
+            },
+        }
+        self.anchor = Some(end.zxid);
+        let gap = Tail::Gap { is_anchored: true };
+        let (txn, raw) = match records.next() {
+            Some(Ok(first)) => first,
+            Some(Err(e)) if e.is_damage() && self.has_snapshot_after(end.zxid, committed)? => {
+                return Ok(gap);
+            }
+            Some(Err(e)) => return Err(e.into()),
+            None if committed == end.zxid => return Ok(Tail::UpToDate),
+            None if self.boundary(end.zxid, None, committed)? == Boundary::Unproven => {
+                return Ok(gap);
+            }
+            None => {
+                return self
+                    .check_end(end.zxid, end.digest, seen)
+                    .map(|()| Tail::UpToDate);
+            }
+        };
+        if !self.continues(end.zxid, &txn, committed)? {
+            return Ok(gap);
+        }
+        let batch = gather(&txn, &raw, records, committed);
+        match self.is_committed(batch.last, committed)? {
+            Boundary::Proven => {
+                self.anchor = Some(batch.last);
+                Ok(Tail::Batch(Box::new(batch)))
+            }
+            Boundary::Unproven => Ok(gap),
+            Boundary::Pending => Err(self.log_behind(batch.last, committed)?),
+        }
+    }
+
+    /// Checks that a log which ends with `last` has all that is committed. A new epoch begins without a transaction, so
+    /// then only a wrong log directory can hide some.
+    pub(crate) fn check_end(
+        &self,
+        last: Zxid,
+        digest: Option<u64>,
+        seen: &Observation,
+    ) -> Result<(), BackupError> {
+        let has_same_tree = digest.is_some() && digest == seen.digest;
+        if last == seen.committed
+            || seen.committed.counter() == 0 && (has_same_tree || self.has_log()?)
+        {
+            return Ok(());
+        }
+        Err(self.log_behind(last, seen.committed)?)
+    }
+
+    pub(crate) fn log_behind(
+        &self,
+        last: Zxid,
+        committed: Zxid,
+    ) -> Result<BackupError, BackupError> {
+        Ok(BackupError::LogBehind {
+            dir: self.log_dir()?,
+            last,
+            committed,
+        })
+    }
+
+    /// Whether `next` directly follows `last` in the ensemble's history.
+    fn continues(&self, last: Zxid, next: &Txn, committed: Zxid) -> Result<bool, BackupError> {
+        if last.next() == Some(next.header.zxid) {
+            return Ok(true);
+        }
+        if self.boundary(last, Some(next.header.zxid), committed)? != Boundary::Proven {
+            return Ok(false);
+        }
+        let Some(expected) = next.digest else {
+            return Ok(true);
+        };
+        Ok(self.exact_state(last)?.is_some_and(|mut state| {
+            state.database.apply(next, &mut Vec::new());
+            state.database.digest() == expected
+        }))
+    }
+
+    /// Whether a transaction in the log is committed, given that `committed` is.
+    pub(crate) fn is_committed(
+        &mut self,
+        zxid: Zxid,
+        committed: Zxid,
+    ) -> Result<Boundary, BackupError> {
+        let covers = |later: Zxid| later.epoch() == zxid.epoch() && later >= zxid;
+        if covers(committed) || self.proven.is_some_and(covers) {
+            return Ok(Boundary::Proven);
+        }
+        let (mut last, mut next) = (zxid, None);
+        for record in self.records(successor(zxid), committed)? {
+            match record.map(|(txn, _)| txn.header.zxid) {
+                Ok(later) if later.epoch() == zxid.epoch() => last = later,
+                Ok(later) => {
+                    next = Some(later);
+                    break;
+                }
+                Err(e) if e.is_damage() && self.has_snapshot_after(last, committed)? => {
+                    return Ok(Boundary::Unproven);
+                }
+                Err(e) => return Err(e.into()),
+            }
+        }
+        let boundary = self.boundary(last, next, committed)?;
+        self.proven = (boundary == Boundary::Proven).then_some(last);
+        Ok(boundary)
+    }
+
+    /// Judges the place in the log between `last` and `next`. `None`: the log has nothing more up to `committed`.
+    pub(crate) fn boundary(
+        &self,
+        last: Zxid,
+        next: Option<Zxid>,
+        committed: Zxid,
+    ) -> Result<Boundary, BackupError> {
+        let all = snapshots(&self.snapshot_dir()?)?;
+        let is_between = |zxid: Zxid| zxid > last && next.map_or(zxid <= committed, |n| zxid < n);
+        let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
+        let has_older = all.iter().any(|snapshot| snapshot.zxid <= last);
+        Ok(match next {
+            // A server can begin a snapshot a moment before its log has the same transactions.
+            None if committed.counter() > 0 => match between.any(|s| s.complete || s.compressed) {
+                true => Boundary::Unproven,
+                false => Boundary::Pending,
+            },
+            Some(next) if !follows(last, next) => Boundary::Unproven,
+            _ if has_older && between.next().is_none() => Boundary::Proven,
+            _ => Boundary::Unproven,
+        })
+    }
+
+    fn has_snapshot_after(&self, last: Zxid, committed: Zxid) -> Result<bool, BackupError> {
+        let all = snapshots(&self.snapshot_dir()?)?;
+        Ok(all.iter().any(|s| s.zxid > last && s.zxid <= committed))
+    }
+
+    fn digest_at(&self, zxid: Zxid) -> Result<Option<u64>, BackupError> {
+        Ok(self.exact_state(zxid)?.map(|state| state.database.digest()))
+    }
+
+    /// The state after exactly this transaction; `None` if the files no longer lead to it.
+    pub(crate) fn exact_state(&self, zxid: Zxid) -> Result<Option<State>, BackupError> {
+        let all = snapshots(&self.snapshot_dir()?)?;
+        if all.iter().all(|snapshot| snapshot.zxid > zxid) {
+            return Ok(None);
+        }
+        match self.state_until(zxid, Sample::default()) {
+            Ok(state) => Ok(Some(state).filter(|state| state.database.last_applied() == zxid)),
+            Err(BackupError::Storage(e)) if !e.is_damage() => Err(e.into()),
+            Err(e) => {
+                warn!("the server's files do not give the state at {zxid}: {e}");
+                Ok(None)
+            }
+        }
+    }
+
+    /// The state that the server would start with, if its log ended at `limit`.
+    pub(crate) fn state_until(&self, limit: Zxid, sample: Sample) -> Result<State, BackupError> {
+        let lock = self.tree_lock.clone().blocking_lock_owned();
+        let mut sink = Sampling {
+            replay: Replay::default(),
+            sample,
+        };
+        let data = self.snapshot_dir()?;
+        let found = replay(&StdFs, &data, &self.log_dir()?, Some(limit), &mut sink)?;
+        if found.snapshot.is_none() {
+            return Err(BackupError::NoSnapshot(data));
+        }
+        sink.replay.check()?;
+        Ok(State {
+            first_exact: sink.replay.first_exact().unwrap_or(found.last),
+            database: sink.replay.finish().0,
+            sample: sink.sample,
+            _lock: lock,
+        })
+    }
+
+    /// Reads the content of a log object again; `None` if the server no longer has it.
+    pub(crate) fn reread(&self, log: &Log) -> Result<Option<Batch>, BackupError> {
+        let (first, last) = (log.piece.first_zxid, log.piece.last_zxid);
+        let batch = Batch::of(self.records(first, last)?.map_while(Result::ok));
+        Ok(batch.filter(|batch| {
+            (batch.first, batch.last, batch.time) == (first, last, log.time)
+                && batch.bytes.len() as u64 == log.piece.plain_size
+        }))
+    }
+}
+
+pub(crate) fn successor(zxid: Zxid) -> Zxid {
+    Zxid::from_u64(zxid.as_u64().saturating_add(1))
+}
+
+/// Whether a transaction is the backup's last; `None` if there is nothing to compare.
+fn matches_end(txn: &Txn, end: End) -> Option<bool> {
+    let by_time = end.time.map(|time| time == timestamp(txn.header.time_ms));
+    let by_digest = end.digest.zip(txn.digest).map(|(a, b)| a == b);
+    by_time.into_iter().chain(by_digest).reduce(|a, b| a && b)
+}
+
+/// Collects consecutive transactions. An error ends the batch, and the next read meets it again.
+fn gather<E>(
+    txn: &Txn,
+    raw: &[u8],
+    mut rest: impl Iterator<Item = Result<(Txn, Bytes), E>>,
+    committed: Zxid,
+) -> Batch {
+    let mut batch = Batch::starting_with(txn, raw);
+    while batch.bytes.len() < BATCH_LEN
+        && batch.last < committed
+        && let Some(Ok((txn, raw))) = rest.next()
+        && batch.last.next() == Some(txn.header.zxid)
+    {
+        batch.push(&txn, &raw);
+    }
+    batch
+}
+
+/// A replay that also samples the nodes.
+struct Sampling {
+    replay: Replay,
+    sample: Sample,
+}
+
+impl RecoverySink for Sampling {
+    fn begin(&mut self, zxid: Zxid) {
+        self.replay.begin(zxid);
+    }
+
+    fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
+        if let SnapshotItem::Node { stat, .. } = &item
+            && stat.czxid > 0
+            && stat.ephemeral_owner == 0
+        {
+            let (czxid, ctime) = (stat.czxid, stat.ctime);
+            self.sample.add(Mark { czxid, ctime });
+        }
+        self.replay.item(item)
+    }
+
+    fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {
+        self.replay.end_snapshot(digest)
+    }
+
+    fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String> {
+        if let Some(mark) = mark_of(&txn) {
+            self.sample.add(mark);
+        }
+        self.replay.txn(txn, raw)
+    }
+}

@@ -1,0 +1,168 @@
+//! Transfers of large objects over links that break.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{BoxStream, FuturesUnordered};
+use futures::{StreamExt, TryStreamExt};
+use object_store::retry::{RetryContext, RetryFailure, RetryPolicy};
+use object_store::{Error, GetOptions, GetRange, MultipartUpload, PutMultipartOptions, UploadPart};
+use tracing::{debug, warn};
+
+use super::{Store, lock};
+use crate::error::BackupError;
+
+/// Failures in a row, without progress between them, after which a transfer is given up.
+const ATTEMPTS_MAX: u32 = 8;
+
+/// Parts that are uploaded at once.
+const PARTS: usize = 4;
+
+/// An object that is being read. After a failure it continues with a ranged request.
+pub(crate) struct Download {
+    store: Store,
+    path: String,
+    pub(crate) size: u64,
+    offset: u64,
+    body: BoxStream<'static, object_store::Result<Bytes>>,
+}
+
+impl Download {
+    /// The next bytes; `None` at the end.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        let mut failures = 0;
+        while self.offset < self.size {
+            let error = match self.body.next().await {
+                Some(Ok(chunk)) if chunk.is_empty() => continue,
+                Some(Ok(chunk)) => {
+                    self.offset += chunk.len() as u64;
+                    return Ok(Some(chunk));
+                }
+                Some(Err(error)) => error,
+                None => return Err(BackupError::damaged(&self.path, "it ends early")),
+            };
+            failures += 1;
+            if failures == ATTEMPTS_MAX || !matches!(error, Error::Generic { .. }) {
+                return Err(self.store.wrap(error));
+            }
+            debug!("{}: resuming at byte {}: {error}", self.path, self.offset);
+            self.store.pause(failures - 1).await;
+            let rest = GetOptions::new().with_range(Some(GetRange::Offset(self.offset)));
+            let path = self.store.path(&self.path);
+            self.body = match self.store.client().get_opts(&path, rest).await {
+                Ok(found) => found.into_stream(),
+                Err(error) => futures::stream::iter([Err(error)]).boxed(),
+            };
+        }
+        Ok(None)
+    }
+}
+
+/// A multipart upload. If it is dropped unfinished, [`Store::abort_uploads`] removes its parts.
+pub(crate) struct Upload {
+    store: Store,
+    /// `None` once it is complete.
+    upload: Option<Box<dyn MultipartUpload>>,
+    parts: FuturesUnordered<UploadPart>,
+}
+
+impl Upload {
+    pub(crate) async fn put(&mut self, part: Bytes) -> Result<(), BackupError> {
+        self.wait_for(PARTS - 1).await?;
+        let upload = self.upload.as_mut();
+        self.parts.extend(upload.map(|u| u.put_part(part.into())));
+        Ok(())
+    }
+
+    pub(crate) async fn finish(mut self) -> Result<(), BackupError> {
+        self.wait_for(0).await?;
+        if let Some(upload) = &mut self.upload {
+            upload.complete().await.map_err(|e| self.store.wrap(e))?;
+        }
+        self.upload = None;
+        Ok(())
+    }
+
+    async fn wait_for(&mut self, in_flight: usize) -> Result<(), BackupError> {
+        while self.parts.len() > in_flight {
+            if let Err(error) = self.parts.try_next().await {
+                // The next attempt has them.
+                self.store.enable_checksums_for(&error);
+                return Err(self.store.wrap(error));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        lock(&self.store.learned.abandoned).extend(self.upload.take());
+    }
+}
+
+/// Repeats a part whose connection broke, so that the other parts are not lost.
+#[derive(Debug)]
+struct RetryParts(Store);
+
+#[async_trait::async_trait]
+impl RetryPolicy for RetryParts {
+    async fn retry(&self, context: RetryContext) -> bool {
+        let attempt = u32::try_from(context.attempt).unwrap_or(u32::MAX);
+        let retries =
+            attempt < ATTEMPTS_MAX && matches!(context.failure, RetryFailure::Transport(_));
+        if retries {
+            self.0.pause(attempt).await;
+        }
+        retries
+    }
+}
+
+impl Store {
+    /// Starts to read an object; `None` if it does not exist.
+    pub(crate) async fn download(&self, path: &str) -> Result<Option<Download>, BackupError> {
+        let whole = GetOptions::default();
+        match self.client().get_opts(&self.path(path), whole).await {
+            Ok(found) => Ok(Some(Download {
+                store: self.clone(),
+                path: path.to_owned(),
+                size: found.meta.size,
+                offset: 0,
+                body: found.into_stream(),
+            })),
+            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(self.wrap(error)),
+        }
+    }
+
+    /// Starts to write a large object, which appears when it is finished.
+    pub(crate) async fn upload(&self, path: &str) -> Result<Upload, BackupError> {
+        let policy = Arc::new(RetryParts(self.clone()));
+        let options = PutMultipartOptions::default().with_retry_policy(policy);
+        let path = self.path(path);
+        let upload = self.client().put_multipart_opts(&path, options).await;
+        Ok(Upload {
+            store: self.clone(),
+            upload: Some(upload.map_err(|error| self.wrap(error))?),
+            parts: FuturesUnordered::new(),
+        })
+    }
+
+    /// Removes the parts of uploads that failed or were cancelled.
+    pub async fn abort_uploads(&self) {
+        let abandoned = std::mem::take(&mut *lock(&self.learned.abandoned));
+        for mut upload in abandoned {
+            if let Err(e) = upload.abort().await {
+                warn!("the parts of an unfinished upload stay: {}", self.wrap(e));
+            }
+        }
+    }
+
+    /// Backs off exponentially after `failures` failures.
+    async fn pause(&self, failures: u32) {
+        let pause = self.retry_pause * ((1 << failures.min(5)) - 1);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+}

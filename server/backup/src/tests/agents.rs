@@ -1,0 +1,292 @@
+//! Which servers, agents and keys may continue a backup.
+
+use std::time::Duration;
+
+use zk_wire::txn::{CreateKind, TxnBody};
+
+use super::fake::{DAY_MS, Fake, OPTIONS, SESSION, create, delete};
+use super::faulty::Faulty;
+use super::{faults, keys, new_key, origin, restored, z};
+use crate::{
+    Archive, BackupError, Options, Origin, Reader, Refusal, Server, Start, Target, read_state,
+};
+
+const AFTER_RESTORE: Options = Options {
+    after_restore: true,
+    ..OPTIONS
+};
+
+/// An ensemble with nine nodes, its backup, and its agent.
+async fn backed_up(id: Option<&str>) -> (Fake, Faulty, Archive) {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    fake.ensemble_id = id.map(str::to_owned);
+    fake.write(9);
+    let mut agent = fake.agent(&bucket.store()).await;
+    fake.back_up(&mut agent).await;
+    (fake, bucket, agent)
+}
+
+/// Runs a pass that must fail without writing anything.
+async fn refusal(fake: &mut Fake, bucket: &Faulty, mut agent: Archive) -> BackupError {
+    let before = bucket.paths("");
+    let error = agent.pass(&fake.observe()).await.unwrap_err();
+    agent.close(None).await.unwrap();
+    assert_eq!(bucket.paths(""), before, "{error}");
+    error
+}
+
+async fn copy_of(bucket: &Faulty, id: Option<&str>) -> Fake {
+    let mut copy = Fake::new(DAY_MS);
+    copy.restore_from(origin(&bucket.store()), Target::Newest)
+        .await;
+    copy.ensemble_id = id.map(str::to_owned);
+    copy.write(1);
+    copy
+}
+
+#[tokio::test]
+async fn the_backup_of_another_ensemble_is_left_alone() {
+    let (_, bucket, _) = backed_up(None).await;
+    // The same zxids at other times, fewer transactions, and later ones only.
+    for (elections, writes) in [(0, 20), (0, 4), (4, 9)] {
+        let mut other = Fake::new(77);
+        (0..elections).for_each(|_| other.elect());
+        other.write(writes);
+        let agent = other.agent(&bucket.store()).await;
+        let error = refusal(&mut other, &bucket, agent).await.to_string();
+        assert!(error.contains("another ensemble"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_gap_is_reported_and_the_backup_continues_after_a_large_delete() {
+    let (mut fake, bucket, mut agent) = backed_up(None).await;
+    for counter in 0..8 {
+        fake.commit(SESSION, delete(&format!("/n{}", z(1, counter))));
+    }
+    fake.write(3);
+    fake.snapshot();
+    fake.write(1);
+    fake.back_up(&mut agent).await;
+    fake.go_offline();
+    fake.write(8);
+    fake.rejoin_by_snapshot();
+    fake.write(6);
+    fake.back_up(&mut agent).await;
+    let store = bucket.store();
+    for counter in [9, 21, 29, 35] {
+        let zxid = z(1, counter);
+        assert_eq!(restored(&store, Target::Zxid(zxid)).await.unwrap(), zxid);
+    }
+    let error = restored(&store, Target::Zxid(z(1, 25))).await.unwrap_err();
+    assert!(
+        matches!(error, BackupError::Gap { after, until } if (after, until) == (z(1, 21), z(1, 29)))
+    );
+    assert_eq!(faults(&bucket.reader()).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn apaches_uncommitted_tail_is_not_uploaded_even_if_it_leaves_the_digest_unchanged() {
+    let (mut fake, bucket, mut agent) = backed_up(None).await;
+    fake.is_apache = true;
+    fake.depose(vec![TxnBody::CreateSession { timeout_ms: 4000 }]);
+    fake.rejoin_by_snapshot();
+    fake.write(1);
+    // The snapshot that shows the hole is gone, and the log file with the hole is not.
+    fake.snapshot();
+    fake.purge(1);
+    fake.back_up(&mut agent).await;
+    assert!(
+        restored(&bucket.store(), Target::Zxid(z(1, 10)))
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        z(2, 1)
+    );
+}
+
+#[tokio::test]
+async fn a_forgotten_log_directory_gives_no_backup() {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    fake.write(5);
+    std::fs::remove_file(fake.path().join("version-2/log.100000001")).unwrap();
+    // Also right after an election, when the server's zxid names no transaction.
+    for _ in 0..2 {
+        let agent = fake.agent(&bucket.store()).await;
+        let error = refusal(&mut fake, &bucket, agent).await;
+        assert!(matches!(error, BackupError::LogBehind { .. }), "{error}");
+        fake.elect();
+    }
+}
+
+#[tokio::test]
+async fn a_quiet_ensemble_stays_up_to_date_and_gets_a_daily_snapshot() {
+    let (mut fake, bucket, mut agent) = backed_up(None).await;
+    fake.elect();
+    for _ in 0..3 {
+        fake.now_ms += DAY_MS;
+        fake.back_up(&mut agent).await;
+    }
+    let files = ["log.100000001", "snapshot.0", "snapshot.100000009"];
+    assert_eq!(
+        bucket.paths("version-2"),
+        files.map(|name| format!("version-2/{name}"))
+    );
+    let restarted = fake.agent(&bucket.store()).await;
+    assert_eq!(
+        restarted.catalog().recovery_point(),
+        Some((fake.now(), z(1, 9)))
+    );
+}
+
+#[tokio::test]
+async fn a_restored_copy_forks_the_backup_only_on_request() {
+    for (own, other) in [(None, None), (Some("first"), Some("second"))] {
+        let (mut first, bucket, agent) = backed_up(own).await;
+        agent.close(None).await.unwrap();
+        let (store, mut copy) = (bucket.store(), copy_of(&bucket, other).await);
+        let agent = copy.agent(&store).await;
+        assert!(refusal(&mut copy, &bucket, agent).await.is_fatal());
+        let mut agent = copy.agent_with(&store, None, AFTER_RESTORE).await;
+        copy.back_up(&mut agent).await;
+        let snapshot = agent.catalog().newest_snapshot().unwrap();
+        assert_eq!(snapshot.start, Start::Fork);
+        assert!(snapshot.history.parent.is_some());
+        assert_eq!(
+            restored(&store, Target::Newest).await.unwrap(),
+            copy.committed
+        );
+        assert_eq!(
+            restored(&store, Target::Zxid(z(1, 5))).await.unwrap(),
+            z(1, 5)
+        );
+        first.write(1);
+        let agent = first.agent_with(&store, None, AFTER_RESTORE).await;
+        let error = refusal(&mut first, &bucket, agent).await.to_string();
+        assert!(error.contains("another ensemble"), "{error}");
+    }
+}
+
+/// Runs a pass of `second` while the agent of `fake` is at work.
+async fn beside(
+    fake: &mut Fake,
+    first: &mut Archive,
+    second: impl Future<Output = Result<(), BackupError>>,
+) -> BackupError {
+    let mut second = std::pin::pin!(second);
+    loop {
+        tokio::select! {
+            outcome = &mut second => return outcome.unwrap_err(),
+            () = tokio::time::sleep(Duration::from_millis(10)) => fake.back_up(first).await,
+        }
+    }
+}
+
+/// An agent whose successor waits for more than a minute, unless it sees a record.
+async fn slow_agent(fake: &mut Fake, bucket: &Faulty) -> Archive {
+    let options = Options {
+        log_every: Duration::from_secs(30),
+        ..OPTIONS
+    };
+    let mut agent = fake.agent_with(&bucket.store(), None, options).await;
+    fake.back_up(&mut agent).await;
+    agent
+}
+
+#[tokio::test]
+async fn a_copy_that_has_seen_the_original_alive_never_takes_over() {
+    let (mut first, bucket, _) = backed_up(Some("production")).await;
+    let mut agent = slow_agent(&mut first, &bucket).await;
+    let mut copy = copy_of(&bucket, Some("staging")).await;
+    let mut second = copy.agent_with(&bucket.store(), None, AFTER_RESTORE).await;
+    let error = beside(&mut first, &mut agent, second.pass(&copy.observe())).await;
+    assert!(matches!(error, BackupError::OtherAgent { .. }), "{error}");
+    agent.close(None).await.unwrap();
+    let second = copy.agent_with(&bucket.store(), None, AFTER_RESTORE).await;
+    let error = refusal(&mut copy, &bucket, second).await;
+    assert!(
+        matches!(
+            error,
+            BackupError::OtherEnsemble {
+                why: Refusal::Copy(_),
+                ..
+            }
+        ),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_second_agent_refuses_while_the_first_is_alive_and_succeeds_a_dead_one() {
+    let (mut fake, bucket, _) = backed_up(None).await;
+    let mut first = slow_agent(&mut fake, &bucket).await;
+    let elsewhere = Server {
+        host: "zk-2".into(),
+        ..fake.server()
+    };
+    let mut second = Archive::open(bucket.store(), None, elsewhere, OPTIONS)
+        .await
+        .unwrap();
+    let seen = fake.observe();
+    let error = beside(&mut fake, &mut first, second.pass(&seen))
+        .await
+        .to_string();
+    assert!(
+        error.contains("in use by another agent") && error.contains("zk-1"),
+        "{error}"
+    );
+    // An agent with short passes is waited for only briefly.
+    let mut first = fake.agent(&bucket.store()).await;
+    fake.back_up(&mut first).await;
+    fake.back_up(&mut second).await;
+    let fenced = first.pass(&fake.observe()).await;
+    assert!(
+        matches!(fenced, Err(BackupError::Conflict { .. })),
+        "{fenced:?}"
+    );
+}
+
+#[tokio::test]
+async fn keys_change_only_by_a_rotation() {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let (store, old, new) = (bucket.store(), &*new_key(), &*new_key());
+    let public = keys(&[old]).unwrap().recipients().remove(0);
+    for (lines, is_accepted) in [
+        (vec![old], true),
+        (vec![], false),
+        (vec![new], false),
+        // The old secret key may be lost.
+        (vec![&*public, new], true),
+        (vec![new], true),
+        (vec![old], false),
+    ] {
+        fake.commit(
+            SESSION,
+            create(&format!("/{}", fake.now_ms), CreateKind::Persistent, 0),
+        );
+        let mut agent = fake.agent_with(&store, keys(&lines), OPTIONS).await;
+        if !is_accepted {
+            let error = refusal(&mut fake, &bucket, agent).await;
+            assert!(matches!(error, BackupError::OtherKey { .. }), "{error}");
+            continue;
+        }
+        fake.back_up(&mut agent).await;
+        let reader = Reader::new(store.clone(), keys(&lines[lines.len() - 1..]));
+        let state = read_state(Origin::Backup(reader), Target::Newest)
+            .await
+            .unwrap();
+        assert_eq!(state.last_applied(), fake.committed);
+    }
+    assert!(
+        bucket
+            .paths("version-2")
+            .iter()
+            .all(|path| path.ends_with(".age"))
+    );
+    assert_eq!(
+        faults(&Reader::new(store, keys(&[old, new]))).await,
+        [""; 0]
+    );
+}

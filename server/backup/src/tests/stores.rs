@@ -1,0 +1,248 @@
+//! Stores that fail, lose objects, or restrict what can be written.
+
+use std::time::Duration;
+
+use zk_wire::txn::CreateKind;
+
+use super::fake::{DAY_MS, Fake, OPTIONS, SESSION, create};
+use super::faulty::Faulty;
+use super::{faults, keys, load, new_key, restored, z};
+use crate::format::record_path;
+use crate::{Archive, BackupError, Options, Reader, Target};
+
+/// A backup with two snapshots, and two logs after each.
+async fn two_chains() -> (Fake, Faulty, Archive) {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let mut agent = fake.agent(&bucket.store()).await;
+    for round in 0..4 {
+        fake.write(5);
+        fake.now_ms += DAY_MS * i64::from(round == 1);
+        fake.back_up(&mut agent).await;
+    }
+    (fake, bucket, agent)
+}
+
+/// The digest that a server has which starts on a copy of `version-2`.
+fn digest_of_copy(bucket: &Faulty) -> u64 {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("version-2")).unwrap();
+    for path in bucket.paths("version-2") {
+        std::fs::write(dir.path().join(&path), &bucket.bucket().objects[&path]).unwrap();
+    }
+    load(dir.path()).digest()
+}
+
+#[tokio::test]
+async fn an_agent_that_is_killed_at_any_write_leaves_a_backup_that_continues() {
+    let secret = new_key();
+    let public = keys(&[&secret]).unwrap().recipients();
+    let options = Options {
+        snapshot_every: Duration::ZERO,
+        ..OPTIONS
+    };
+    for (lines, writes) in (0..16).flat_map(|writes| [(vec![], writes), (public.clone(), writes)]) {
+        let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+        bucket.bucket().writes_left = Some(writes);
+        for _ in 0..3 {
+            fake.write(10);
+            let mut agent = fake
+                .agent_with(&bucket.store(), keys(&lines), options)
+                .await;
+            if agent.pass(&fake.observe()).await.is_err() {
+                bucket.bucket().writes_left = None;
+            }
+        }
+        assert_eq!(
+            bucket.bucket().writes_left,
+            None,
+            "{writes} writes were enough"
+        );
+        fake.write(3);
+        let mut agent = fake
+            .agent_with(&bucket.store(), keys(&lines), OPTIONS)
+            .await;
+        fake.back_up(&mut agent).await;
+        let reader = Reader::new(bucket.store(), keys(&[&secret]));
+        assert_eq!(faults(&reader).await, [""; 0], "{writes} writes");
+        assert!(!lines.is_empty() || digest_of_copy(&bucket) == fake.db.digest());
+    }
+}
+
+#[tokio::test]
+async fn each_damaged_or_missing_object_is_named_and_blocks_only_the_states_that_need_it() {
+    let (fake, bucket, _) = two_chains().await;
+    let whole = bucket.bucket().objects.clone();
+    let last_record = bucket.paths("journal").pop();
+    for (path, content) in &whole {
+        for fault in 0..3 {
+            match fault {
+                0 => bucket.damage(path),
+                1 => drop(
+                    bucket
+                        .bucket()
+                        .objects
+                        .insert(path.clone(), content.slice(..100)),
+                ),
+                _ => drop(bucket.bucket().objects.remove(path)),
+            }
+            let found = faults(&bucket.reader()).await.join("\n");
+            let is_traceless = fault == 2 && Some(path) == last_record.as_ref();
+            assert!(
+                found.contains(path) || is_traceless,
+                "{path}, fault {fault}: {found}"
+            );
+            let newest = restored(&bucket.store(), Target::Newest).await;
+            if ["version-2/log.10000000b", "version-2/log.100000010"].contains(&path.as_str()) {
+                let error = newest.unwrap_err().to_string();
+                assert!(error.contains(path) && error.contains("--zxid"), "{error}");
+            } else {
+                assert_eq!(newest.unwrap(), fake.committed, "{path}, fault {fault}");
+            }
+            bucket.bucket().objects.clone_from(&whole);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_log_without_its_record_does_not_bridge_a_gap() {
+    let (mut fake, bucket, mut agent) = two_chains().await;
+    fake.go_offline();
+    fake.write(1);
+    fake.elect();
+    fake.rejoin_by_snapshot();
+    fake.write(1);
+    fake.back_up(&mut agent).await;
+    let record = agent.catalog().logs.last().unwrap().record;
+    for path in [record_path(record), "version-2/snapshot.200000000".into()] {
+        bucket.bucket().objects.remove(&path).unwrap();
+    }
+    for counter in [0, 1] {
+        let refused = restored(&bucket.store(), Target::Zxid(z(2, counter))).await;
+        assert!(refused.is_err(), "{refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn lost_objects_are_uploaded_again() {
+    for folder in ["version-2", "manifest", ""] {
+        let (mut fake, bucket, mut agent) = two_chains().await;
+        bucket
+            .bucket()
+            .objects
+            .retain(|path, _| !path.starts_with(folder));
+        fake.back_up(&mut agent).await;
+        assert_eq!(agent.lost_objects(), 0);
+        assert_eq!(faults(&bucket.reader()).await, [""; 0], "{folder}");
+        assert_eq!(
+            restored(&bucket.store(), Target::Zxid(z(1, 3)))
+                .await
+                .unwrap(),
+            z(1, 3)
+        );
+        assert_eq!(digest_of_copy(&bucket), fake.db.digest());
+    }
+}
+
+#[tokio::test]
+async fn a_new_snapshot_replaces_damaged_data_that_the_server_has_purged() {
+    let (mut fake, bucket, mut agent) = two_chains().await;
+    fake.snapshot();
+    fake.write(1);
+    fake.back_up(&mut agent).await;
+    std::fs::remove_file(fake.path().join("version-2/log.100000001")).unwrap();
+    bucket.damage("version-2/log.10000000b");
+    let proof = crate::Catalog::read(&bucket.store()).await.unwrap().proof();
+    fake.now_ms += DAY_MS;
+    let options = Options {
+        snapshot_every: Duration::from_hours(100),
+        ..OPTIONS
+    };
+    let mut agent = fake.agent_with(&bucket.store(), None, options).await;
+    agent.pass(&fake.observe()).await.unwrap();
+    let read_back = agent.proof().unwrap().await;
+    assert!(agent.record_proof(read_back).await.is_err());
+    assert_eq!(agent.catalog().proof(), proof);
+    fake.back_up(&mut agent).await;
+    assert_eq!(agent.lost_objects(), 1);
+    assert_eq!(
+        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        fake.committed
+    );
+}
+
+#[tokio::test]
+async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downloads() {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    for node in 0..9 {
+        fake.commit(
+            SESSION,
+            create(&format!("/{node}"), CreateKind::Persistent, 1 << 20),
+        );
+    }
+    fake.snapshot();
+    bucket.bucket().demands_checksums = true;
+    bucket.bucket().lacks_conditional_put = true;
+    bucket.bucket().breaks_after = Some(100_000);
+    let mut agent = fake.agent(&bucket.store()).await;
+    assert!(
+        agent
+            .pass(&fake.observe())
+            .await
+            .unwrap_err()
+            .is_transient()
+    );
+    assert_eq!(bucket.bucket().open_uploads, 1);
+    fake.back_up(&mut agent).await;
+    assert_eq!(bucket.bucket().open_uploads, 0);
+    assert_eq!(
+        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        z(1, 9)
+    );
+    bucket.bucket().breaks_after = Some(0);
+    let stalled = restored(&bucket.store(), Target::Newest).await;
+    assert!(
+        matches!(stalled, Err(BackupError::Store { .. })),
+        "{stalled:?}"
+    );
+}
+
+#[tokio::test]
+async fn expired_objects_wait_for_a_lock_and_a_clock_jump_expires_little() {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let options = Options {
+        keep: Duration::from_hours(24 * 8),
+        ..OPTIONS
+    };
+    let mut agent = fake.agent_with(&bucket.store(), None, options).await;
+    bucket.bucket().is_locked = true;
+    for _ in 0..20 {
+        fake.write(1);
+        fake.now_ms += DAY_MS;
+        fake.back_up(&mut agent).await;
+    }
+    let oldest = |agent: &Archive| {
+        agent
+            .catalog()
+            .chains()
+            .next()
+            .unwrap()
+            .snapshot
+            .piece
+            .first_zxid
+    };
+    assert_eq!(
+        (oldest(&agent), bucket.paths("manifest").len()),
+        (z(1, 12), 20)
+    );
+    bucket.bucket().is_locked = false;
+    fake.now_ms += 9000 * DAY_MS;
+    for _ in 0..5 {
+        fake.back_up(&mut agent).await;
+    }
+    assert_eq!(
+        (oldest(&agent), bucket.paths("manifest").len()),
+        (z(1, 14), 7)
+    );
+    assert_eq!(bucket.paths("version-2").len(), 2 * 7);
+    assert_eq!(faults(&bucket.reader()).await, [""; 0]);
+}

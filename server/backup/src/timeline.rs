@@ -1,0 +1,157 @@
+//! Maps a time to a transaction. Pure.
+//!
+//! The state at a time is that before the first transaction with a later timestamp. Timestamps come from the leader's
+//! clock, and checkpoints from the agent's. A time is refused if:
+//! - a transaction with an earlier timestamp follows one with a later timestamp
+//! - the two clocks disagreed around it, or the agent's clock went back over it
+//! - nothing shows that the state lasted until then: no linked log follows, and no later checkpoint has that state.
+//!
+//! The exact time of a checkpoint always selects the state that the agent has reported for it.
+
+use std::ops::RangeInclusive;
+
+use jiff::{SignedDuration, Timestamp};
+use zk_wire::Zxid;
+
+use crate::catalog::Catalog;
+use crate::error::BackupError;
+use crate::format::Log;
+
+/// How far two clocks may differ. It also covers the time from a proposal until the agent sees its commit.
+const SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
+
+/// Where a time lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Moment<'a> {
+    /// Between two transactions of this log, which [`Cut`] finds.
+    Within(&'a Log),
+    /// After this transaction.
+    After(Zxid),
+}
+
+fn exceeds(later: Timestamp, earlier: Timestamp) -> bool {
+    later.duration_since(earlier) > SKEW_MAX
+}
+
+/// Finds the last transaction up to a time in a sequence of transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Cut {
+    /// The last transaction before the first later one.
+    pub(crate) before: Option<Zxid>,
+    /// The first later transaction.
+    pub(crate) after: Option<Zxid>,
+    /// The last transaction that is not later, if it comes after `after`.
+    out_of_order: Option<Zxid>,
+}
+
+impl Cut {
+    pub(crate) fn push(&mut self, zxid: Zxid, is_later: bool) {
+        match (is_later, self.after) {
+            (true, None) => self.after = Some(zxid),
+            (true, Some(_)) => {}
+            (false, None) => self.before = Some(zxid),
+            (false, Some(_)) => self.out_of_order = Some(zxid),
+        }
+    }
+
+    pub(crate) fn check_order(&self, at: Timestamp) -> Result<(), BackupError> {
+        match (self.before.or(self.after), self.out_of_order) {
+            (Some(first), Some(last)) => Err(BackupError::AmbiguousTime { at, first, last }),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Catalog {
+    /// Finds `at`. `now` is the reader's time.
+    pub(crate) fn moment(
+        &self,
+        url: &str,
+        at: Timestamp,
+        now: Timestamp,
+    ) -> Result<Moment<'_>, BackupError> {
+        let oldest = self.snapshots.first();
+        let oldest = oldest.ok_or_else(|| BackupError::Empty(url.to_owned()))?;
+        if let Some(reported) = self.checkpoints.iter().rfind(|c| c.time == at) {
+            return Ok(Moment::After(reported.zxid));
+        }
+        let later = self.logs.iter().find(|log| log.latest > at);
+        let earlier = self.logs.iter().rfind(|log| log.earliest <= at);
+        let [earlier_at, later_at] = [earlier, later].map(|log| log.map(|l| l.piece.first_zxid));
+        let is_reversed = later.is_some() && earlier_at > later_at;
+        if is_reversed || self.doubts().any(|doubt| doubt.contains(&at)) {
+            return Err(self.ambiguous(at, earlier, later));
+        }
+        if let Some(log) = later.filter(|_| earlier_at == later_at) {
+            return Ok(Moment::Within(log));
+        }
+        let passed = self.checkpoints.iter().filter(|c| c.time <= at);
+        let passed = passed.filter(|c| later_at.is_none_or(|first| c.zxid < first));
+        let of_log = earlier.map(|log| log.piece.last_zxid);
+        let zxid = passed.map(|c| c.zxid).max().max(of_log);
+        let zxid = zxid.ok_or(BackupError::TooEarly {
+            first: oldest.piece.last_zxid,
+        })?;
+        let mut coming =
+            (self.checkpoints.iter()).filter(|c| c.time >= at && !exceeds(c.time, now));
+        let has_lasted = later.is_some_and(|log| log.after == zxid)
+            || earlier.is_some_and(|log| log.time == at && of_log == Some(zxid))
+            || coming.any(|c| c.zxid == zxid);
+        match has_lasted {
+            true => Ok(Moment::After(zxid)),
+            false => Err(self.missing_after(zxid)),
+        }
+    }
+
+    /// The intervals in which a clock may have been wrong.
+    fn doubts(&self) -> impl Iterator<Item = RangeInclusive<Timestamp>> {
+        let of_logs = self.logs.iter().filter_map(|log| {
+            let observed = log.observed?;
+            let before = self.checkpoints.partition_point(|c| c.zxid <= log.after);
+            let before = self.checkpoints.get(before.wrapping_sub(1));
+            let since = before.map_or(log.earliest, |checkpoint| checkpoint.time);
+            (exceeds(since, log.earliest) || exceeds(log.latest, observed)).then(|| {
+                log.earliest.min(since).min(observed)..=log.latest.max(since).max(observed)
+            })
+        });
+        of_logs.chain(self.doubts_of_checkpoints())
+    }
+
+    /// After the agent's clock went back, either the times before or those after are wrong. The interval reaches from the
+    /// last checkpoint that precedes both to the first that follows both.
+    fn doubts_of_checkpoints(&self) -> Vec<RangeInclusive<Timestamp>> {
+        let mut doubts = Vec::new();
+        let (mut highest, mut open) = (Timestamp::MIN, None::<Timestamp>);
+        for (at, checkpoint) in self.checkpoints.iter().enumerate() {
+            let time = checkpoint.time;
+            if !exceeds(highest, time) {
+                highest = highest.max(time);
+                doubts.extend(open.take().map(|from| from..=highest));
+            } else if open.is_none_or(|from| time < from) {
+                let before = self.checkpoints.iter().take(at).map(|c| c.time);
+                open = Some(before.filter(|t| *t <= time).max().unwrap_or(time));
+            }
+        }
+        doubts.extend(open.map(|from| from..=highest));
+        doubts
+    }
+
+    /// The error with the range of states that either clock suggests.
+    fn ambiguous(&self, at: Timestamp, earlier: Option<&Log>, later: Option<&Log>) -> BackupError {
+        let by_agent = [
+            self.checkpoints.iter().rfind(|c| c.time <= at),
+            self.checkpoints.iter().find(|c| c.time >= at),
+        ];
+        let by_leader = [
+            earlier.map(|log| log.piece.last_zxid),
+            later.map(|log| log.after),
+        ];
+        let candidates = by_agent.into_iter().flatten().map(|c| c.zxid);
+        let candidates = candidates.chain(by_leader.into_iter().flatten());
+        BackupError::AmbiguousTime {
+            at,
+            first: candidates.clone().min().unwrap_or_default(),
+            last: candidates.max().unwrap_or_default(),
+        }
+    }
+}

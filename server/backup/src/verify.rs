@@ -1,0 +1,91 @@
+//! Reads a backup back, and compares the replayed states with the digests in it.
+
+use zk_wire::Zxid;
+
+use crate::catalog::{Catalog, Route};
+use crate::download::Reader;
+use crate::error::BackupError;
+use crate::format::{Snapshot, Start};
+
+/// The result for a snapshot with its logs, or for metadata.
+#[derive(Debug)]
+pub struct Verdict {
+    /// The name of the snapshot or metadata object.
+    pub name: String,
+    /// The last transaction that was replayed, or the fault.
+    pub result: Result<Zxid, BackupError>,
+}
+
+/// The work of verifying one snapshot and its logs.
+#[derive(Debug, Clone)]
+pub(crate) struct Check {
+    pub(crate) route: Route,
+    /// The digest of the next snapshot, if the logs lead to it.
+    digest: Option<u64>,
+}
+
+impl Catalog {
+    /// The check of the snapshot at this position.
+    pub(crate) fn check(&self, position: usize) -> Option<Result<Check, BackupError>> {
+        let chain = self.chains().nth(position)?;
+        let next = self.snapshots.get(position + 1);
+        let continued = next.filter(|next| next.start == Start::Continued);
+        let is_before_next = |zxid: &Zxid| next.is_none_or(|next| *zxid < next.piece.first_zxid);
+        let reported = self.checkpoints.iter().map(|checkpoint| checkpoint.zxid);
+        let end = reported.filter(is_before_next).fold(chain.end(), Zxid::max);
+        let target = continued.map_or(end, |next: &Snapshot| next.piece.first_zxid);
+        let target = target.max(chain.snapshot.piece.last_zxid);
+        let route = self.route(chain.snapshot, target, false);
+        Some(route.map(|route| Check {
+            digest: continued.and_then(|next| next.digest),
+            route,
+        }))
+    }
+}
+
+impl Check {
+    /// Blocks, and returns the last transaction.
+    pub(crate) fn run(&self, reader: &Reader) -> Result<Zxid, BackupError> {
+        if let Some(piece) = self.route.pieces().find(|piece| piece.sha256.is_none()) {
+            let why = "the record that describes it is lost, so only its zxids can be restored, not its times";
+            return Err(BackupError::damaged(&piece.path, why));
+        }
+        let (state, _) = reader.replay(&self.route)?.finish();
+        let (zxid, found) = (state.last_applied(), state.digest());
+        match self.digest.filter(|expected| *expected != found) {
+            None => Ok(zxid),
+            Some(expected) => Err(BackupError::Digest {
+                zxid,
+                expected,
+                found,
+            }),
+        }
+    }
+}
+
+/// Reads a whole backup, and gives each result to `report`.
+///
+/// # Errors
+/// There is no backup, or its metadata cannot be listed.
+pub async fn verify(reader: &Reader, mut report: impl FnMut(Verdict)) -> Result<(), BackupError> {
+    let catalog = Catalog::read(&reader.store).await?;
+    for name in &catalog.damaged {
+        let result = Err(BackupError::damaged(name, "it is missing or unreadable"));
+        let name = name.clone();
+        report(Verdict { name, result });
+    }
+    if catalog.snapshots.is_empty() {
+        return Err(BackupError::Empty(reader.store.url().to_owned()));
+    }
+    for (position, snapshot) in catalog.snapshots.iter().enumerate() {
+        let Some(check) = catalog.check(position) else {
+            break;
+        };
+        let reader = reader.clone();
+        report(Verdict {
+            name: snapshot.piece.name().to_owned(),
+            result: tokio::task::spawn_blocking(move || check?.run(&reader)).await?,
+        });
+    }
+    Ok(())
+}
