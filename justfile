@@ -266,7 +266,7 @@ test-full: _tests unit monitoring docs check binaries _interop-beside-simulation
 [parallel]
 _interop-beside-simulations: interop (_when-idle "_simulations")
 
-_simulations: sim planner backup-model
+_simulations: sim planner (backup-model "500" "7")
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
 _when-idle job:

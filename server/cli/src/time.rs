@@ -3,7 +3,7 @@
 use jiff::civil::DateTime;
 use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 const EXAMPLES: &str = "write for example \"2026-12-28 07:56 UTC\", 2026-12-28T08:56:00+01:00, \"2 hours ago\" or a Unix time";
 
@@ -76,7 +76,9 @@ fn parse_at(text: &str, now: Timestamp) -> Result<Timestamp, TimeError> {
 
 fn unix(whole: &str, fraction: &str) -> Result<Timestamp, TimeError> {
     let time = match whole.len() {
-        10 => strtime::parse("%s%.f", format!("{whole}.{fraction}")).and_then(|t| t.to_timestamp()),
+        10 => format!("{whole}.{fraction}s")
+            .parse::<SignedDuration>()
+            .and_then(Timestamp::from_duration),
         13 => Timestamp::from_millisecond(whole.parse().map_err(|_| TimeError::Number)?),
         _ => return Err(TimeError::Number),
     };

@@ -181,6 +181,7 @@ fn the_agent_continues_only_the_backup_that_was_restored() {
 #[test]
 fn the_region_is_set_where_the_webhook_of_eks_looks_for_it() {
     let mut object = ensemble(3);
+    object.status = None;
     let region = Some("eu-west-1".to_owned());
     object.spec.backup = Some(quorate_crd::Backup {
         region: region.clone(),
