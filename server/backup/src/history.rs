@@ -149,9 +149,11 @@ pub(crate) struct Sweep {
 
 impl Sweep {
     /// Takes the next older change. The sweep is the deletions of one session, without a long pause or another change
-    /// by that session between them.
-    fn extend(&mut self, change: Change) {
+    /// by that session between them. It cannot have begun before the root was created.
+    fn extend(&mut self, change: Change, root: &str) {
         self.close_before(change.time);
+        let creates_root = change.operation == Operation::Create && change.path == root;
+        self.is_closed |= creates_root && change.zxid != self.first.zxid;
         if self.is_closed || change.session != self.first.session {
             return;
         }
@@ -182,7 +184,7 @@ pub(crate) async fn last_sweep(
         }
         for change in changes {
             match &mut sweep {
-                Some(sweep) => sweep.extend(change),
+                Some(sweep) => sweep.extend(change, root),
                 None if change.operation == Operation::Delete && change.path == root => {
                     sweep = Some(Sweep {
                         first: change,

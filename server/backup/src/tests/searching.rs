@@ -106,6 +106,28 @@ async fn the_state_before_a_deletion_has_the_whole_subtree() {
 }
 
 #[tokio::test]
+async fn a_deletion_in_a_young_backup_begins_after_the_creation_of_its_root() {
+    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    fake.write(2);
+    fake.snapshot();
+    fake.write(1);
+    fake.snapshot();
+    fake.write(1);
+    fake.purge(1);
+    let store = bucket.store();
+    let mut agent = fake.agent(&store).await;
+    fake.back_up(&mut agent).await;
+    assert!(restored(&store, Target::Zxid(z(1, 1))).await.is_err());
+    fake.commit(OTHER, persistent("/app"));
+    let before = fake.commit(OTHER, persistent("/app/a"));
+    fake.commit(SESSION, delete("/app/a"));
+    fake.commit(SESSION, delete("/app"));
+    fake.back_up(&mut agent).await;
+    let found = restored(&store, Target::BeforeDelete("/app".into())).await;
+    assert_eq!(found.unwrap(), before);
+}
+
+#[tokio::test]
 async fn a_deletion_that_may_have_begun_in_a_gap_is_refused() {
     let (mut fake, bucket) = (Fake::new(0), Faulty::default());
     let mut agent = fake.agent(&bucket.store()).await;
