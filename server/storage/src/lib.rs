@@ -8,6 +8,7 @@
 //! <data>/version-2/acceptedEpoch, currentEpoch
 //! <log>/version-2/log.<hex zxid>            transactions
 //! <data>/version-2/quorate*                 steps that a crash may interrupt, see `install`
+//! <log>/version-2/quorate.log-dir           marks a separate log directory, see `log_dir`
 //! <data>/restored                           a state that may become the data, see `restored`
 //! ```
 //! Layouts are those of Apache ZooKeeper 3.9, which can go on with the same directory.
@@ -38,6 +39,7 @@ mod identity;
 pub mod inspect;
 mod install;
 mod job;
+mod log_dir;
 mod outvoted;
 mod reclaim;
 mod recovery;

@@ -16,6 +16,7 @@ use crate::fs::Fs;
 use crate::identity::Identity;
 use crate::install;
 use crate::job::{Generation, SnapshotJob};
+use crate::log_dir;
 use crate::outvoted;
 use crate::recovery::{self, Dirs, Extent, Recovered};
 use crate::repair;
@@ -153,6 +154,7 @@ impl<F: Fs> Storage<F> {
 
     fn try_recover(&mut self, sink: &mut dyn RecoverySink) -> Result<Recovered, StorageError> {
         outvoted::check(&self.fs, &self.dirs.snap)?;
+        log_dir::check(&self.fs, &self.dirs)?;
         let extent = Extent {
             limit: None,
             trusts_log_alone: self.config.trust_log_alone,
@@ -167,6 +169,7 @@ impl<F: Fs> Storage<F> {
         let (accepted_epoch, current_epoch) = load(&self.fs, &self.dirs.snap, history)?;
         let flags = self.initialize_files()?;
         repair::repair(&self.fs, &self.dirs, &scan)?;
+        log_dir::record(&self.fs, &self.dirs)?;
         self.initialize = !flags.is_empty();
         if !empty {
             self.remove_initialize()?;
@@ -353,6 +356,7 @@ impl<F: Fs> Storage<F> {
                 false => install::Old::Remove,
             };
             install::install(&self.fs, &self.dirs, body, sections, old)
+                .and_then(|()| log_dir::record(&self.fs, &self.dirs))
         };
         self.noted(result)?;
         self.damaged = false;

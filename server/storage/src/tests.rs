@@ -6,6 +6,7 @@ mod damage;
 mod enough;
 mod inspect;
 mod learners;
+mod log_dir;
 mod mem_fs;
 mod purge;
 mod scenarios;

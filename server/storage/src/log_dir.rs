@@ -1,0 +1,63 @@
+//! Detects the loss of a separate log directory.
+//!
+//! Snapshots beside an empty log look like a valid, older history. A server that voted with it could elect a leader
+//! that lacks acknowledged writes. An empty log is legitimate after a snapshot was installed, so two marker files tell
+//! the cases apart: one beside the log, and one beside the snapshots that says that the first exists.
+
+use std::path::Path;
+
+use crate::durable;
+use crate::error::{IoContext, StorageError};
+use crate::files;
+use crate::fs::Fs;
+use crate::install;
+use crate::recovery::Dirs;
+
+const BESIDE_LOG: &str = "quorate.log-dir";
+const BESIDE_SNAPSHOTS: &str = "quorate.has-log-dir";
+
+fn exists<F: Fs>(fs: &F, file: &Path) -> Result<bool, StorageError> {
+    Ok(fs.len(file).on("access", file)?.is_some())
+}
+
+/// Refuses snapshots whose log directory is empty or no longer configured. Log files that were moved need no marker.
+pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
+    let marker = dirs.snap.join(BESIDE_SNAPSHOTS);
+    let is_lost = exists(fs, &marker)?
+        && !exists(fs, &dirs.log.join(BESIDE_LOG))?
+        && files::logs(fs, &dirs.log)?.is_empty()
+        && !files::snapshots(fs, &dirs.snap)?.is_empty()
+        && install::pending(fs, &dirs.snap)?.is_none();
+    if !is_lost {
+        return Ok(());
+    }
+    Err(StorageError::Missing {
+        path: dirs.log.join("log.*"),
+        why: format!(
+            "this server had a separate log directory; set dataLogDir and mount its volume. To start without the \
+             transactions after the last snapshot, remove {}",
+            marker.display()
+        ),
+    })
+}
+
+/// Records the current layout. Call it only when the two directories hold one consistent history.
+pub(crate) fn record<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
+    // In this order, a crash never leaves the second marker without the first.
+    let markers = [dirs.log.join(BESIDE_LOG), dirs.snap.join(BESIDE_SNAPSHOTS)];
+    if dirs.log != dirs.snap {
+        for marker in &markers {
+            if !exists(fs, marker)? {
+                durable::replace(fs, marker, b"")?;
+            }
+        }
+        return Ok(());
+    }
+    for marker in markers.iter().rev() {
+        if exists(fs, marker)? {
+            durable::remove(fs, marker)?;
+            durable::sync_parent(fs, marker)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,83 @@
+//! A separate log directory is lost, left out of the settings, or moved.
+
+use super::mem_fs::MemFs;
+use super::*;
+
+fn separate() -> StorageConfig {
+    StorageConfig {
+        log_dir: "/log".into(),
+        ..config()
+    }
+}
+
+/// A snapshot at the first transaction, and a second transaction in the separate log.
+fn written() -> MemFs {
+    let fs = MemFs::default();
+    let (mut storage, ..) = start(&fs, separate()).unwrap();
+    install(&mut storage, &[z(1, 1)]);
+    log(&mut storage, &[z(1, 2)]);
+    fs
+}
+
+fn install(storage: &mut Storage<MemFs>, history: &[Zxid]) {
+    let last = *history.last().unwrap();
+    storage.write_accepted_epoch(Epoch(1)).unwrap();
+    let installed = storage.install_snapshot(last, [body(history)], (last, 0));
+    installed.unwrap();
+    storage.write_current_epoch(Epoch(1)).unwrap();
+}
+
+fn lose_log(fs: &MemFs) {
+    for name in fs.names("/log/version-2") {
+        fs.delete(&format!("/log/version-2/{name}"));
+    }
+}
+
+#[track_caller]
+fn assert_lost(fs: &MemFs, config: StorageConfig) {
+    let before = fs.all();
+    let error = start(fs, config).err().unwrap();
+    assert!(error.is_damage(), "{error}");
+    assert!(error.to_string().contains("set dataLogDir"), "{error}");
+    assert_eq!(fs.all(), before);
+}
+
+#[test]
+fn a_lost_log_is_damage_until_a_snapshot_is_installed() {
+    let fs = written();
+    lose_log(&fs);
+    assert_lost(&fs, separate());
+    let mut storage = Storage::open(fs.clone(), separate()).unwrap();
+    assert!(storage.recover(&mut History::default()).is_err());
+    assert!(!storage.go_on_without().unwrap().trusted);
+    install(&mut storage, &[z(1, 1), z(1, 2)]);
+    drop(storage);
+    assert_eq!(start(&fs, separate()).unwrap().2, [z(1, 1), z(1, 2)]);
+}
+
+#[test]
+fn a_forgotten_log_directory_is_noticed() {
+    let fs = written();
+    assert_lost(&fs, config());
+    assert_eq!(start(&fs, separate()).unwrap().2, [z(1, 1), z(1, 2)]);
+}
+
+#[test]
+fn a_person_can_accept_the_loss() {
+    let fs = written();
+    lose_log(&fs);
+    fs.delete("/data/version-2/quorate.has-log-dir");
+    assert_eq!(start(&fs, separate()).unwrap().2, [z(1, 1)]);
+}
+
+#[test]
+fn log_files_can_be_moved_beside_the_snapshots() {
+    let fs = written();
+    let moved = fs.get("/log/version-2/log.100000002");
+    fs.put("/data/version-2/log.100000002", &moved);
+    let (mut storage, _, history) = start(&fs, config()).unwrap();
+    assert_eq!(history, [z(1, 1), z(1, 2)]);
+    install(&mut storage, &history);
+    drop(storage);
+    assert_eq!(start(&fs, config()).unwrap().2, history);
+}
