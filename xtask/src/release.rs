@@ -21,6 +21,7 @@ use quorate_e2e::tools::clients;
 use self::compile::{ARCHITECTURES, Architecture, Binaries};
 use self::images::Registry;
 use self::signer::Signer;
+use crate::drop_in::{Base, FLAVORS};
 use crate::sbom::RELEASED;
 
 /// The version of this checkout.
@@ -81,7 +82,8 @@ impl Release {
         let server = registry.push_index(SERVER, &built)?;
         let operator = registry.push_index(OPERATOR, &built)?;
         let charts = charts::publish(&helm, &registry, &operator, &server, out)?;
-        let pushed = [vec![server.clone(), operator.clone()], charts].concat();
+        let drop_ins = registry.push_drop_ins(&built)?;
+        let pushed = [vec![server.clone(), operator.clone()], charts, drop_ins].concat();
         fs::write(out.join("references.txt"), pushed.join("\n") + "\n")?;
 
         progress.say("signing");
@@ -123,6 +125,9 @@ pub struct Images {
     /// The registry has no TLS.
     #[arg(long, requires = "push")]
     plain_http: bool,
+    /// Write the images that replace other ZooKeeper images, instead of the server's and the operator's.
+    #[arg(long)]
+    drop_in: bool,
 }
 
 impl Images {
@@ -140,16 +145,29 @@ impl Images {
         fs::create_dir_all(&self.out)?;
         // The charts' placeholder, for archives that are imported on the nodes.
         let prefix = registry.as_ref().map_or("quorate.dev", |to| &to.prefix);
-        for name in [SERVER, OPERATOR] {
+        let publish = |name: &str, write: &dyn Fn(&str, &Path) -> Result<()>| {
             let reference = format!("{prefix}/{name}:{VERSION}");
             let archive = self.out.join(format!("{name}.tar"));
-            images::write(name, &binaries, &reference, &archive)?;
+            write(&reference, &archive)?;
             match &registry {
                 Some(registry) => println!("{}", registry.push(&archive, &reference)?),
                 None => println!("{}", archive.display()),
             }
+            Ok(())
+        };
+        if self.drop_in {
+            let base = Base::new(&binaries.path(SERVER))?;
+            return FLAVORS.iter().try_for_each(|flavor| {
+                publish(flavor.name, &|reference, out| {
+                    base.write(flavor, reference, out)
+                })
+            });
         }
-        Ok(())
+        [SERVER, OPERATOR].into_iter().try_for_each(|name| {
+            publish(name, &|reference, out| {
+                images::write(name, &binaries, reference, out)
+            })
+        })
     }
 }
 

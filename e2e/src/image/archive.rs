@@ -1,4 +1,4 @@
-//! Writes a docker-archive: `manifest.json`, the image config and one layer, in a tar.
+//! Writes a docker-archive: `manifest.json`, the image config and the layers, in a tar.
 //!
 //! Layout: the "Combined Image JSON + Filesystem Changeset Format" of Docker's image specification
 //! v1.2, which `ctr images import`, `docker load` and `kind load image-archive` all read. The same
@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 /// The user that images run as: no name, no home, no rights. The number is the one that the
@@ -69,26 +69,48 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
         [] => vec![format!("/{name}")],
         given => given.to_vec(),
     };
+    let settings = json!({ "User": USER, "Entrypoint": entrypoint, "WorkingDir": "/" });
+    let architecture = architecture(&binary).unwrap_or("unknown");
+    write_layers(&image.reference, architecture, &settings, &[&layer], out)
+}
+
+/// Writes an image of these uncompressed layers, with these settings for its containers. Returns the image id.
+///
+/// # Errors
+/// When `out` cannot be written.
+pub fn write_layers(
+    reference: &str,
+    architecture: &str,
+    settings: &Value,
+    layers: &[&[u8]],
+    out: &Path,
+) -> Result<String> {
+    let created = json!({ "created": "1970-01-01T00:00:00Z" });
+    let digests: Vec<String> = layers.iter().map(|layer| hex(layer)).collect();
+    let diff_ids: Vec<String> = digests.iter().map(|hex| format!("sha256:{hex}")).collect();
+    let names: Vec<String> = digests.iter().map(|hex| format!("{hex}.tar")).collect();
     let config = serde_json::to_vec(&json!({
-        "architecture": architecture(&binary).unwrap_or("unknown"),
+        "architecture": architecture,
         "os": "linux",
         "created": "1970-01-01T00:00:00Z",
-        "config": { "User": USER, "Entrypoint": entrypoint, "WorkingDir": "/" },
-        "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{}", hex(&layer))] },
-        "history": [{ "created": "1970-01-01T00:00:00Z" }],
+        "config": settings,
+        "rootfs": { "type": "layers", "diff_ids": diff_ids },
+        "history": vec![created; layers.len()],
     }))?;
     let id = hex(&config);
     let config_name = format!("{id}.json");
     let manifest = serde_json::to_vec(&json!([{
         "Config": config_name,
-        "RepoTags": [image.reference],
-        "Layers": ["layer.tar"],
+        "RepoTags": [reference],
+        "Layers": names,
     }]))?;
-    let archive = tar(&[
-        ("manifest.json", 0o644, &manifest),
+    let mut files = vec![
+        ("manifest.json", 0o644, manifest.as_slice()),
         (&config_name, 0o644, &config),
-        ("layer.tar", 0o644, &layer),
-    ])?;
+    ];
+    let layers = names.iter().zip(layers);
+    files.extend(layers.map(|(name, layer)| (name.as_str(), 0o644, *layer)));
+    let archive = tar(&files)?;
     let mut file =
         fs::File::create(out).with_context(|| format!("cannot write {}", out.display()))?;
     file.write_all(&archive)?;
@@ -193,6 +215,11 @@ mod tests {
         files
     }
 
+    fn first_layer(files: &std::collections::BTreeMap<String, Vec<u8>>) -> &[u8] {
+        let manifest: Value = serde_json::from_slice(&files["manifest.json"]).unwrap();
+        &files[manifest[0]["Layers"][0].as_str().unwrap()]
+    }
+
     #[test]
     fn bill_of_materials_is_beside_the_binary() {
         let directory = tempfile::tempdir().unwrap();
@@ -204,7 +231,8 @@ mod tests {
         };
         let out = directory.path().join("image.tar");
         write(&image, &out).unwrap();
-        let layer = &files_in(&fs::read(&out).unwrap())["layer.tar"];
+        let files = files_in(&fs::read(&out).unwrap());
+        let layer = first_layer(&files);
         let names: Vec<_> = files_in(layer).into_keys().collect();
         assert_eq!(names, ["hello", "hello.cdx.json"]);
     }
@@ -227,7 +255,7 @@ mod tests {
         let config: serde_json::Value = serde_json::from_slice(&files[&config_name]).unwrap();
         assert_eq!(config["config"]["User"], USER);
         assert_eq!(config["config"]["Entrypoint"][0], "/hello");
-        let layer = &files["layer.tar"];
+        let layer = first_layer(&files);
         assert_eq!(
             config["rootfs"]["diff_ids"][0],
             format!("sha256:{}", hex(layer))

@@ -13,6 +13,7 @@ pub mod admin;
 pub mod backup;
 pub mod clock;
 pub mod config;
+pub mod container;
 pub mod context;
 pub mod disk;
 pub mod driver;

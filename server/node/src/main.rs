@@ -9,6 +9,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use quorate_server::admin::token;
 use quorate_server::backup::{self, Backup, RestoreArguments};
 use quorate_server::config::PodIdentity;
+use quorate_server::container::{self, Container};
 use quorate_server::inspect;
 use quorate_server::inspect::Inspect;
 use quorate_server::lifecycle::shutdown::exit_code;
@@ -100,6 +101,9 @@ enum Command {
     Backup(Backup),
     /// Write a data directory with a state of a backup
     Restore(RestoreArguments),
+    /// Commands for the scripts of the drop-in images
+    #[command(subcommand)]
+    Container(Container),
     /// Run an ensemble on this machine for development
     Dev {
         /// Number of servers, from 1 to 7
@@ -161,6 +165,10 @@ fn main() -> ExitCode {
         Command::Restore(what) => {
             let _log = format.start(&Levels::warn());
             backup::restore(what)
+        }
+        Command::Container(what) => {
+            let _log = format.start(&Levels::info());
+            report(container::run(&what))
         }
         Command::Status { admin } => report(status::print(&admin)),
         Command::AdminToken { data_dir } => {

@@ -8,8 +8,9 @@ use quorate_e2e::image::{self, Image, sbom_file};
 use quorate_e2e::shell;
 use quorate_e2e::tools::conda;
 
-use super::VERSION;
 use super::compile::Binaries;
+use super::{SERVER, VERSION};
+use crate::drop_in::{Base, FLAVORS, Flavor};
 
 /// Writes the image of the binary `name` as an archive.
 pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path) -> Result<()> {
@@ -73,15 +74,43 @@ impl Registry {
         Ok(pushed.trim().to_owned())
     }
 
-    /// Pushes the image of each architecture and their index, and returns the index's reference by digest.
+    /// Pushes the image of a binary for each architecture and their index, and returns the index's reference by digest.
     pub(super) fn push_index(&self, name: &str, built: &[Binaries]) -> Result<String> {
+        let each = built.iter().map(|binaries| (binaries, binaries));
+        self.push_each(name, each, |binaries, reference, out| {
+            write(name, binaries, reference, out)
+        })
+    }
+
+    /// The same for the drop-in images.
+    pub(super) fn push_drop_ins(&self, built: &[Binaries]) -> Result<Vec<String>> {
+        let bases = built
+            .iter()
+            .map(|binaries| Base::new(&binaries.path(SERVER)));
+        let bases = bases.collect::<Result<Vec<Base>>>()?;
+        let push = |flavor: &Flavor| {
+            self.push_each(
+                flavor.name,
+                built.iter().zip(&bases),
+                |base, reference, out| base.write(flavor, reference, out),
+            )
+        };
+        FLAVORS.iter().map(push).collect()
+    }
+
+    fn push_each<'a, T>(
+        &self,
+        name: &str,
+        each: impl Iterator<Item = (&'a Binaries, T)>,
+        write: impl Fn(T, &str, &Path) -> Result<()>,
+    ) -> Result<String> {
         let repository = format!("{}/{name}", self.prefix);
         let tag = format!("{repository}:{VERSION}");
         let mut index = self.crane(&["index", "append", "--docker-empty-base", "--tag", &tag]);
-        for binaries in built {
+        for (binaries, source) in each {
             let reference = format!("{tag}-{}", binaries.architecture.name);
             let archive = tempfile::NamedTempFile::new()?;
-            write(name, binaries, &reference, archive.path())?;
+            write(source, &reference, archive.path())?;
             index.args(["--manifest", &self.push(archive.path(), &reference)?]);
         }
         shell::run(&mut index)?;

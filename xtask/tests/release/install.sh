@@ -12,7 +12,7 @@ amd64/kubectl-quorate zk orders -- create /released yes
 
 # Every pod runs an image of the release, by digest.
 kubectl get pods --all-namespaces --output jsonpath='{range ..containers[*]}{.image}{"\n"}{end}' | sort -u >images.txt
-grep -v /charts/ downloads/references.txt | sort | diff - images.txt
+grep -v -e /charts/ -e /quorate-for- downloads/references.txt | sort | diff - images.txt
 
 helm uninstall quorate --namespace quorate-system --wait
 kubectl apply --server-side --force-conflicts --filename downloads/install.yaml

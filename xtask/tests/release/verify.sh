@@ -5,7 +5,7 @@ set -euxo pipefail
 key=(--key cosign.pub --insecure-ignore-tlog)
 cosign verify-blob "${key[@]}" --bundle downloads/SHA256SUMS.bundle downloads/SHA256SUMS
 (cd downloads && sha256sum --check --strict SHA256SUMS)
-test "$(wc -l <downloads/references.txt)" -eq 4
+test "$(wc -l <downloads/references.txt)" -eq 7
 xargs cosign verify "${key[@]}" --allow-http-registry <downloads/references.txt >/dev/null
 
 for name in quorate quorate-operator; do

@@ -1,0 +1,3 @@
+#!/bin/bash
+# zookeeper-shell SERVERS [COMMAND]
+exec /quorate cli -server "$@"

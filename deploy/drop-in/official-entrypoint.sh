@@ -1,0 +1,11 @@
+#!/bin/bash
+# The entry point in place of the official image's. Started as root, it runs the server as user 1000.
+set -euo pipefail
+
+if [[ $EUID = 0 && ${1:-} = zkServer.sh ]]; then
+    mkdir -p "$ZOO_DATA_DIR" "$ZOO_DATA_LOG_DIR"
+    chown -R 1000 "$ZOO_DATA_DIR" "$ZOO_DATA_LOG_DIR"
+    exec setpriv --reuid 1000 --regid 1000 --clear-groups "$0" "$@"
+fi
+/quorate container configure official
+exec "$@"

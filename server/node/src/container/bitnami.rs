@@ -1,0 +1,249 @@
+//! The variables of Bitnami's image.
+
+use super::ContainerError;
+use super::setup::{Mapping, Setup};
+use super::variables::{Variables, bad};
+
+const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
+const DATA_DIR: &str = "/bitnami/zookeeper/data";
+const JAAS_FILE: &str = "zoo_jaas.conf";
+
+/// What separates the items of a list, beside white space.
+const SEPARATORS: &str = ",;";
+
+const SETTINGS: [Mapping; 14] = [
+    ("ZOO_DATA_LOG_DIR", "dataLogDir", ""),
+    ("ZOO_TICK_TIME", "tickTime", "2000"),
+    ("ZOO_INIT_LIMIT", "initLimit", "10"),
+    ("ZOO_SYNC_LIMIT", "syncLimit", "5"),
+    ("ZOO_PRE_ALLOC_SIZE", "preAllocSize", "65536"),
+    ("ZOO_SNAPCOUNT", "snapCount", "100000"),
+    ("ZOO_MAX_CNXNS", "maxCnxns", "0"),
+    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", "60"),
+    ("ZOO_MAX_SESSION_TIMEOUT", "maxSessionTimeout", "40000"),
+    ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval", "0"),
+    (
+        "ZOO_AUTOPURGE_RETAIN_COUNT",
+        "autopurge.snapRetainCount",
+        "3",
+    ),
+    (
+        "ZOO_4LW_COMMANDS_WHITELIST",
+        "4lw.commands.whitelist",
+        "srvr, mntr",
+    ),
+    ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort", "8080"),
+    ("ZOO_PEER_TYPE", "peerType", ""),
+];
+
+/// The same for variables with `yes` or `no`.
+const SWITCHES: [(&str, &str, Option<bool>); 4] = [
+    ("ZOO_RECONFIG_ENABLED", "reconfigEnabled", Some(false)),
+    (
+        "ZOO_LISTEN_ALLIPS_ENABLED",
+        "quorumListenOnAllIPs",
+        Some(false),
+    ),
+    ("ZOO_ENABLE_ADMIN_SERVER", "admin.enableServer", Some(true)),
+    ("ZOO_FIPS_MODE", "fips-mode", None),
+];
+
+/// Variables after `ZOO_TLS_CLIENT_` and `ZOO_TLS_QUORUM_`, and their keys.
+const STORES: [(&str, &str); 6] = [
+    ("KEYSTORE_FILE", "keyStore.location"),
+    ("KEYSTORE_PASSWORD", "keyStore.password"),
+    ("KEYSTORE_TYPE", "keyStore.type"),
+    ("TRUSTSTORE_FILE", "trustStore.location"),
+    ("TRUSTSTORE_PASSWORD", "trustStore.password"),
+    ("TRUSTSTORE_TYPE", "trustStore.type"),
+];
+
+pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> {
+    if variables.take("JVMFLAGS_FILE")?.is_some() {
+        return Err(bad(
+            "JVMFLAGS_FILE",
+            "not supported; put the flags into JVMFLAGS",
+        ));
+    }
+    variables.read_files(|name| {
+        name.starts_with("ZOO_") && !name.starts_with("ZOO_CFG_") && !name.ends_with("STORE_FILE")
+    })?;
+    let mut setup = Setup {
+        config: format!("{CONF_DIR}/zoo.cfg").into(),
+        data_dir: DATA_DIR.into(),
+        server_id: Some(variables.take_or("ZOO_SERVER_ID", "1")?),
+        ..Setup::default()
+    };
+    let port = variables.take_or("ZOO_PORT_NUMBER", "2181")?;
+    setup.set("dataDir", DATA_DIR);
+    setup.set("clientPort", &port);
+    setup.set("electionPortBindRetry", 0);
+    setup.map(variables, &SETTINGS)?;
+    for (name, key, default) in SWITCHES {
+        if let Some(value) = variables.switch(name)?.or(default) {
+            setup.set(key, value);
+        }
+    }
+    servers(&mut setup, variables, &port);
+    monitoring(&mut setup, variables)?;
+    tls(&mut setup, variables)?;
+    for name in variables.names("ZOO_CFG_") {
+        let key = name.trim_start_matches("ZOO_CFG_").replace('_', ".");
+        setup.set(&key, variables.take_or(&name, "")?);
+    }
+    let jaas = client_logins(&mut setup, variables)? + &server_logins(&mut setup, variables)?;
+    if !jaas.is_empty() {
+        let flag = format!("-Djava.security.auth.login.config={CONF_DIR}/{JAAS_FILE}");
+        let script = format!("export JVMFLAGS=\"${{JVMFLAGS:-}} {flag}\"\n");
+        setup.beside = vec![(JAAS_FILE, jaas), ("java.env", script)];
+    }
+    // For the health check.
+    variables.take("ZOO_HC_TIMEOUT")?;
+    Ok(setup)
+}
+
+/// Each item is `HOST:PORT:PORT`, optionally with a role and `::ID`. A single one means a standalone server.
+fn servers(setup: &mut Setup, variables: &mut Variables, port: &str) {
+    let servers = variables.list("ZOO_SERVERS", SEPARATORS);
+    if servers.len() < 2 {
+        return;
+    }
+    for (position, server) in (1_u64..).zip(&servers) {
+        let with_id = server.rsplit_once("::");
+        let with_id = with_id.and_then(|(address, id)| Some((address, id.parse().ok()?)));
+        let (address, id) = with_id.unwrap_or((server, position));
+        setup.set(&format!("server.{id}"), format!("{address};{port}"));
+    }
+}
+
+fn monitoring(setup: &mut Setup, variables: &mut Variables) -> Result<(), ContainerError> {
+    let port = variables.take_or("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "7000")?;
+    if variables.switch("ZOO_ENABLE_PROMETHEUS_METRICS")? == Some(true) {
+        let class = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+        setup.set("metricsProvider.className", class);
+        setup.set("metricsProvider.httpPort", port);
+    }
+    if let Some(level) = variables.take("ZOO_LOG_LEVEL")? {
+        match level.to_ascii_lowercase().as_str() {
+            "all" => setup.set("quorate.log.level", "trace"),
+            "fatal" | "off" => setup.set("quorate.log.level", "error"),
+            level => setup.set("quorate.log.level", level),
+        }
+    }
+    Ok(())
+}
+
+fn tls(setup: &mut Setup, variables: &mut Variables) -> Result<(), ContainerError> {
+    let port = variables.take_or("ZOO_TLS_PORT_NUMBER", "3181")?;
+    for (prefix, client_auth, key_prefix, switch) in [
+        (
+            "ZOO_TLS_CLIENT_",
+            "AUTH",
+            "ssl.",
+            ("secureClientPort", port.as_str()),
+        ),
+        (
+            "ZOO_TLS_QUORUM_",
+            "CLIENT_AUTH",
+            "ssl.quorum.",
+            ("sslQuorum", "true"),
+        ),
+    ] {
+        let is_on = variables.switch(&format!("{prefix}ENABLE"))? == Some(true);
+        for (name, key) in STORES.into_iter().chain([(client_auth, "clientAuth")]) {
+            let value = variables.take(&format!("{prefix}{name}"))?;
+            if let Some(value) = value.filter(|_| is_on) {
+                setup.set(&format!("{key_prefix}{key}"), value);
+            }
+        }
+        if is_on {
+            setup.set(switch.0, switch.1);
+            setup.set(
+                "serverCnxnFactory",
+                "org.apache.zookeeper.server.NettyServerCnxnFactory",
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The JAAS sections for clients.
+fn client_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String, ContainerError> {
+    let users = users(variables, "ZOO_SERVER")?;
+    let login = login(variables, "ZOO_CLIENT")?;
+    if variables.switch("ZOO_ENABLE_AUTH")? != Some(true) {
+        return Ok(String::new());
+    }
+    setup.set(
+        "authProvider.1",
+        "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+    );
+    if !users.is_empty() && setup.server_id.as_deref() == Some("1") {
+        let entries = users.iter().map(|(user, _)| format!("sasl:{user}:crdwa"));
+        setup.root_acl = Some(entries.collect::<Vec<_>>().join(","));
+    }
+    Ok(section("Client", "", &login) + &section("Server", "user_", &users))
+}
+
+/// The JAAS sections for the other servers.
+fn server_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String, ContainerError> {
+    const ENABLE: &str = "ZOO_ENABLE_QUORUM_AUTH";
+    let users = users(variables, "ZOO_QUORUM_SERVER")?;
+    let login = login(variables, "ZOO_QUORUM_LEARNER")?;
+    if variables.switch(ENABLE)? != Some(true) {
+        return Ok(String::new());
+    }
+    if users.is_empty() || login.iter().any(|(_, value)| value.is_empty()) {
+        let why = "set ZOO_QUORUM_LEARNER_USER, ZOO_QUORUM_SERVER_USERS and their passwords too";
+        return Err(bad(ENABLE, why));
+    }
+    for key in ["enableSasl", "learnerRequireSasl", "serverRequireSasl"] {
+        setup.set(&format!("quorum.auth.{key}"), true);
+    }
+    Ok(section("QuorumLearner", "", &login) + &section("QuorumServer", "user_", &users))
+}
+
+type Options = Vec<(String, String)>;
+
+/// The pairs of `PREFIX_USERS` and `PREFIX_PASSWORDS`.
+fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerError> {
+    let name = format!("{prefix}_USERS");
+    let users = variables.list(&name, SEPARATORS);
+    let passwords = variables.list(&format!("{prefix}_PASSWORDS"), SEPARATORS);
+    if users.len() != passwords.len() {
+        return Err(bad(
+            &name,
+            format!("give each user one password in {prefix}_PASSWORDS"),
+        ));
+    }
+    // The names are part of the syntax of JAAS files and ACLs.
+    let is_plain = |c: char| c.is_alphanumeric() || "._-$@".contains(c);
+    if !users.iter().all(|user| user.chars().all(is_plain)) {
+        return Err(bad(
+            &name,
+            "write names with letters, digits and . _ - $ @ only",
+        ));
+    }
+    Ok(users.into_iter().zip(passwords).collect())
+}
+
+/// The options for `PREFIX_USER` and `PREFIX_PASSWORD`.
+fn login(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerError> {
+    let user = variables.take_or(&format!("{prefix}_USER"), "")?;
+    let password = variables.take_or(&format!("{prefix}_PASSWORD"), "")?;
+    Ok(vec![
+        ("username".into(), user),
+        ("password".into(), password),
+    ])
+}
+
+fn section(name: &str, option_prefix: &str, options: &Options) -> String {
+    let option = |(option, value): &(String, String)| {
+        let value = value.replace('\\', "\\\\").replace('"', "\\\"");
+        format!("\n    {option_prefix}{option}=\"{value}\"")
+    };
+    let options: String = options.iter().map(option).collect();
+    format!(
+        "{name} {{\n    org.apache.zookeeper.server.auth.DigestLoginModule required{options};\n}};\n"
+    )
+}

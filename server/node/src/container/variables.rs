@@ -1,0 +1,138 @@
+//! Environment variables, with a record of which ones were used.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+
+use super::ContainerError;
+use crate::text_file::text_of;
+
+/// Parts of the names of variables that ask for a protection.
+const PROTECTIONS: [&str; 9] = [
+    "ACL", "AUTH", "JAAS", "KERBEROS", "PASSWORD", "SASL", "SECUR", "SSL", "TLS",
+];
+
+/// Longest file that stands for a variable.
+const FILE_LEN_MAX: u64 = 64 * 1024;
+
+/// The variables that nothing has taken yet. An empty one counts as unset.
+pub(super) struct Variables(BTreeMap<String, String>);
+
+pub(super) fn bad(name: &str, why: impl Into<String>) -> ContainerError {
+    ContainerError::Variable {
+        name: name.to_owned(),
+        why: why.into(),
+    }
+}
+
+/// Kubernetes adds such variables for each Service, and one called `zookeeper` shares our prefix.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let parts = [
+        "_SERVICE_HOST",
+        "_SERVICE_PORT",
+        "_TCP_PORT",
+        "_TCP_ADDR",
+        "_TCP_PROTO",
+    ];
+    value.starts_with("tcp://") || parts.iter().any(|part| name.contains(part))
+}
+
+fn boolean(value: &str) -> Option<bool> {
+    match value.trim().to_ascii_lowercase().as_str() {
+        "yes" | "true" | "1" => Some(true),
+        "no" | "false" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+impl Variables {
+    pub(super) fn of_process() -> Self {
+        let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+        Self::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+    }
+
+    pub(super) fn new(all: impl IntoIterator<Item = (String, String)>) -> Self {
+        let counts = |(name, value): &(String, String)| {
+            !value.trim().is_empty() && !is_service_link(name, value)
+        };
+        Self(all.into_iter().filter(counts).collect())
+    }
+
+    /// Replaces each `NAME_FILE` that `is_reference` accepts by `NAME`, with the content of that file.
+    pub(super) fn read_files(
+        &mut self,
+        is_reference: impl Fn(&str) -> bool,
+    ) -> Result<(), ContainerError> {
+        for (name, path) in self.0.clone() {
+            let Some(target) = name.strip_suffix("_FILE").filter(|_| is_reference(&name)) else {
+                continue;
+            };
+            let mut raw = Vec::new();
+            let file = std::fs::File::open(&path);
+            let read = file.and_then(|file| file.take(FILE_LEN_MAX + 1).read_to_end(&mut raw));
+            let len = read.map_err(|error| bad(&name, format!("cannot read {path}: {error}")))?;
+            if len as u64 > FILE_LEN_MAX {
+                return Err(bad(&name, format!("{path} is too long for a variable")));
+            }
+            self.0.remove(&name);
+            match text_of(&raw).trim() {
+                "" => self.0.remove(target),
+                value => self.0.insert(target.to_owned(), value.to_owned()),
+            };
+        }
+        Ok(())
+    }
+
+    /// Takes a variable whose value must fit on one line of a file.
+    pub(super) fn take(&mut self, name: &str) -> Result<Option<String>, ContainerError> {
+        let value = self.0.remove(name).map(|value| value.trim().to_owned());
+        // A backslash at the end would continue the line.
+        let is_bad = |value: &String| value.contains(['\n', '\r']) || value.ends_with('\\');
+        if value.as_ref().is_some_and(is_bad) {
+            let why = "the value has a line break or ends in a backslash; remove that";
+            return Err(bad(name, why));
+        }
+        Ok(value)
+    }
+
+    pub(super) fn take_or(&mut self, name: &str, default: &str) -> Result<String, ContainerError> {
+        Ok(self.take(name)?.unwrap_or_else(|| default.to_owned()))
+    }
+
+    /// Takes a switch. A misspelled one must not turn a protection off.
+    pub(super) fn switch(&mut self, name: &str) -> Result<Option<bool>, ContainerError> {
+        let parse = |value: String| boolean(&value).ok_or_else(|| bad(name, "write yes or no"));
+        self.take(name)?.map(parse).transpose()
+    }
+
+    /// Takes a list, whose items are separated by white space or one of these characters.
+    pub(super) fn list(&mut self, name: &str, separators: &str) -> Vec<String> {
+        let value = self.0.remove(name).unwrap_or_default();
+        let items = value.split(|c: char| c.is_whitespace() || separators.contains(c));
+        let items = items.filter(|item| !item.is_empty());
+        items.map(str::to_owned).collect()
+    }
+
+    pub(super) fn names(&self, prefix: &str) -> Vec<String> {
+        let names = self.0.keys().filter(|name| name.starts_with(prefix));
+        names.cloned().collect()
+    }
+
+    /// The names of the remaining variables with this prefix.
+    ///
+    /// # Errors
+    /// One of them asks for a protection.
+    pub(super) fn unused(&self, prefix: &str) -> Result<Vec<String>, ContainerError> {
+        let names = self.names(prefix);
+        let protects = |name: &&String| {
+            let is_off = self.0.get(*name).and_then(|value| boolean(value)) == Some(false);
+            !is_off && PROTECTIONS.iter().any(|part| name.contains(part))
+        };
+        match names.iter().find(protects) {
+            Some(name) => Err(bad(
+                name,
+                "this variable is not supported, and its name suggests a protection; remove it to start without that",
+            )),
+            None => Ok(names),
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! The images that replace the official `zookeeper` image, Bitnami's and Confluent's.
+//!
+//! They share two layers: a few Debian packages, and the server. The third has the scripts and directories of one
+//! original. Each needs an image of its own because of the declared volumes: a missing one would lose data when a container
+//! is recreated, and an additional one would hide a directory of a mounted volume.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use quorate_e2e::docs::root;
+use quorate_e2e::image::{archive, sbom_file};
+use quorate_e2e::shell;
+use serde_json::{Value, json};
+use tar::{Builder, EntryType, Header};
+
+const SUITE: &str = "bookworm";
+
+/// What the charts and health checks of the originals call.
+const PACKAGES: &str = "bash,coreutils,grep,hostname,mawk,netcat-openbsd,openssl,sed,util-linux";
+
+/// Records the packages where vulnerability scanners look, and removes the files that come from this machine.
+const FINISH: &str = r#"set -e; cd "$1"; mkdir -p var/lib/dpkg/status.d
+for p in var/cache/apt/archives/*.deb; do dpkg-deb -f "$p" > "var/lib/dpkg/status.d/$(dpkg-deb -f "$p" Package)"; done
+ln -s bash bin/sh; ln -s nc.openbsd bin/nc; ln -s mawk usr/bin/awk
+rm -rf etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
+
+/// The replacement of one image.
+#[derive(Debug)]
+pub struct Flavor {
+    /// The name of its repository.
+    pub name: &'static str,
+    /// The original's user, who owns the directories.
+    uid: u64,
+    directories: &'static [&'static str],
+    /// Paths in the image, with their files in `deploy/drop-in`.
+    scripts: &'static [(&'static str, &'static str)],
+    /// The settings for containers, in the format of an image's config.
+    pub settings: fn() -> Value,
+}
+
+/// All of them.
+pub const FLAVORS: [Flavor; 3] = [
+    Flavor {
+        name: "quorate-for-official",
+        uid: 1000,
+        directories: &["conf", "data", "datalog", "logs"],
+        scripts: &[("docker-entrypoint.sh", "official-entrypoint.sh")],
+        settings: || {
+            json!({
+                "Entrypoint": ["/docker-entrypoint.sh"],
+                "Cmd": ["zkServer.sh", "start-foreground"],
+                "Env": [PATH, "ZOO_CONF_DIR=/conf", "ZOOCFGDIR=/conf", "ZOO_DATA_DIR=/data", "ZOO_DATA_LOG_DIR=/datalog", "ZOO_LOG_DIR=/logs"],
+                "Volumes": {"/data": {}, "/datalog": {}, "/logs": {}},
+                "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}, "8080/tcp": {}},
+            })
+        },
+    },
+    Flavor {
+        name: "quorate-for-bitnami",
+        uid: 1001,
+        directories: &[
+            "bitnami/zookeeper",
+            "bitnami/zookeeper/data",
+            "opt/bitnami/zookeeper/conf",
+            "opt/bitnami/zookeeper/logs",
+        ],
+        scripts: &[
+            ("entrypoint.sh", "bitnami-entrypoint.sh"),
+            ("run.sh", "bitnami-run.sh"),
+            (
+                "opt/bitnami/scripts/zookeeper/entrypoint.sh",
+                "bitnami-entrypoint.sh",
+            ),
+            ("opt/bitnami/scripts/zookeeper/run.sh", "bitnami-run.sh"),
+            (
+                "opt/bitnami/scripts/zookeeper/healthcheck.sh",
+                "bitnami-healthcheck.sh",
+            ),
+            ("opt/bitnami/zookeeper/bin/zkCli.sh", "zkCli.sh"),
+            ("opt/bitnami/zookeeper/bin/zkServer.sh", "zkServer.sh"),
+            ("usr/local/bin/keytool", "bitnami-keytool.sh"),
+        ],
+        settings: || {
+            json!({
+                "User": "1001",
+                "Entrypoint": ["/opt/bitnami/scripts/zookeeper/entrypoint.sh"],
+                "Cmd": ["/opt/bitnami/scripts/zookeeper/run.sh"],
+                "Env": [PATH, "ZOOCFGDIR=/opt/bitnami/zookeeper/conf"],
+                "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}, "8080/tcp": {}},
+            })
+        },
+    },
+    Flavor {
+        name: "quorate-for-confluent",
+        uid: 1000,
+        directories: &[
+            "etc/kafka",
+            "etc/zookeeper/secrets",
+            "var/lib/zookeeper/data",
+            "var/lib/zookeeper/log",
+        ],
+        scripts: &[
+            ("etc/confluent/docker/run", "confluent-run.sh"),
+            ("usr/local/bin/cub", "confluent-cub.sh"),
+            ("usr/local/bin/zookeeper-shell", "confluent-shell.sh"),
+        ],
+        settings: || {
+            json!({
+                "User": "1000:1000",
+                "Cmd": ["/etc/confluent/docker/run"],
+                "Env": [PATH, "ZOOCFGDIR=/etc/kafka", "ZOOCFG=zookeeper.properties"],
+                "Volumes": {"/etc/zookeeper/secrets": {}, "/var/lib/zookeeper/data": {}, "/var/lib/zookeeper/log": {}},
+                "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}},
+            })
+        },
+    },
+];
+
+const PATH: &str = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+const COMMON_SCRIPTS: [(&str, &str); 2] = [
+    ("usr/local/bin/zkCli.sh", "zkCli.sh"),
+    ("usr/local/bin/zkServer.sh", "zkServer.sh"),
+];
+
+/// The shared layers of one architecture.
+#[derive(Debug)]
+pub struct Base {
+    architecture: &'static str,
+    debian: Vec<u8>,
+    server: Vec<u8>,
+}
+
+impl Base {
+    /// Downloads the packages for the architecture of this static server binary. Nothing of them is run.
+    ///
+    /// # Errors
+    /// When the binary cannot be read, or mmdebstrap is missing or fails.
+    pub fn new(server: &Path) -> Result<Self> {
+        let binary =
+            fs::read(server).with_context(|| format!("cannot read {}", server.display()))?;
+        let architecture =
+            archive::architecture(&binary).context("the server is no Linux binary")?;
+        let out = tempfile::Builder::new().suffix(".tar").tempfile()?;
+        let mut command = Command::new("mmdebstrap");
+        command.args(["--quiet", "--variant=extract", "--mode=chrootless"]);
+        command.arg(format!("--architectures={architecture}"));
+        command.args([
+            format!("--include={PACKAGES}"),
+            format!("--extract-hook={FINISH}"),
+        ]);
+        shell::run(
+            command
+                .arg(SUITE)
+                .arg(out.path())
+                .env("SOURCE_DATE_EPOCH", "0"),
+        )?;
+        let mut layer = Builder::new(Vec::new());
+        add_file(&mut layer, "quorate", 0o755, &binary)?;
+        add_file(
+            &mut layer,
+            "quorate.cdx.json",
+            0o644,
+            &fs::read(sbom_file("quorate"))?,
+        )?;
+        Ok(Self {
+            architecture,
+            debian: fs::read(out.path())?,
+            server: layer.into_inner()?,
+        })
+    }
+
+    /// Writes the image of a flavor as an archive.
+    ///
+    /// # Errors
+    /// When a script cannot be read, or `out` cannot be written.
+    pub fn write(&self, flavor: &Flavor, reference: &str, out: &Path) -> Result<()> {
+        let mut layer = Builder::new(Vec::new());
+        for directory in flavor.directories {
+            // Group 0 is that of users whom the platform assigns.
+            let mut header = header(0o775, 0);
+            header.set_entry_type(EntryType::Directory);
+            header.set_uid(flavor.uid);
+            layer.append_data(&mut header, directory, std::io::empty())?;
+        }
+        for (path, script) in flavor.scripts.iter().chain(&COMMON_SCRIPTS) {
+            let script = fs::read(root().join("deploy/drop-in").join(script))?;
+            add_file(&mut layer, path, 0o755, &script)?;
+        }
+        let uid = flavor.uid;
+        let users = format!("root:x:0:0::/root:/bin/bash\nzookeeper:x:{uid}:0::/:/bin/bash\n");
+        add_file(&mut layer, "etc/passwd", 0o644, users.as_bytes())?;
+        add_file(
+            &mut layer,
+            "etc/group",
+            0o644,
+            b"root:x:0:\nzookeeper:x:1000:\n",
+        )?;
+        let layers = [self.debian.as_slice(), &self.server, &layer.into_inner()?];
+        archive::write_layers(
+            reference,
+            self.architecture,
+            &(flavor.settings)(),
+            &layers,
+            out,
+        )?;
+        Ok(())
+    }
+}
+
+fn header(mode: u32, len: u64) -> Header {
+    let mut header = Header::new_ustar();
+    header.set_mode(mode);
+    header.set_size(len);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(0);
+    header
+}
+
+fn add_file(layer: &mut Builder<Vec<u8>>, path: &str, mode: u32, content: &[u8]) -> Result<()> {
+    let mut header = header(mode, u64::try_from(content.len())?);
+    Ok(layer.append_data(&mut header, path, content)?)
+}

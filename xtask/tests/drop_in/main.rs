@@ -1,0 +1,65 @@
+//! Runs each drop-in image as a container runtime would: in its root file system, with its user, variables and command.
+//!
+//! The checks are in `container.sh`. They need root, and get namespaces of their own.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quorate_e2e::shell;
+use serde_json::Value;
+use xtask::drop_in::{Base, FLAVORS};
+
+fn words(settings: &Value, field: &str) -> Vec<String> {
+    let words = settings.get(field).and_then(Value::as_array).into_iter();
+    let words = words.flatten().filter_map(Value::as_str);
+    words.map(str::to_owned).collect()
+}
+
+fn unpack(archive: &Path, into: &Path) -> Result<()> {
+    std::fs::create_dir_all(into)?;
+    let mut tar = Command::new("tar");
+    tar.args(["--numeric-owner", "-xf"]).arg(archive);
+    shell::run(tar.arg("-C").arg(into)).map(drop)
+}
+
+#[test]
+fn each_image_serves_and_answers_the_health_checks_of_its_original() -> Result<()> {
+    let server = std::env::var("QUORATE_BIN").context("run this with ./run drop-in-test")?;
+    let base = Base::new(Path::new(&server))?;
+    for flavor in &FLAVORS {
+        let scratch = tempfile::tempdir()?;
+        let [archive, parts, root] =
+            ["image.tar", "parts", "root"].map(|name| scratch.path().join(name));
+        base.write(flavor, "drop-in:test", &archive)?;
+        unpack(&archive, &parts)?;
+        let manifest: Value = serde_json::from_slice(&std::fs::read(parts.join("manifest.json"))?)?;
+        for layer in words(manifest.get(0).context("no manifest")?, "Layers") {
+            unpack(&parts.join(layer), &root)?;
+        }
+        let settings = (flavor.settings)();
+        let user = settings.get("User").and_then(Value::as_str).unwrap_or("0");
+        let mut command = Command::new("unshare");
+        command.args([
+            "--mount",
+            "--net",
+            "--pid",
+            "--fork",
+            "--mount-proc",
+            "bash",
+        ]);
+        command.arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/drop_in/container.sh"
+        ));
+        command.arg(flavor.name).arg(&root).arg(user);
+        command
+            .args(words(&settings, "Entrypoint"))
+            .args(words(&settings, "Cmd"));
+        let status = command
+            .env("IMAGE_ENV", words(&settings, "Env").join(" "))
+            .status()?;
+        ensure!(status.success(), "{} failed", flavor.name);
+    }
+    Ok(())
+}
