@@ -53,7 +53,7 @@ check:
     {{ clippy }} -- -D warnings
     {{ clippy }} --features quorate-operator/failpoints -- -D warnings
     cargo deny --log-level error check licenses sources bans
-    shellcheck run .ci/run deploy/debian/p* xtask/tests/release/*.sh
+    shellcheck run .ci/run deploy/debian/p* deploy/drop-in/*.sh xtask/tests/*/*.sh
     actionlint .github/workflows/*.yml
 
 # Check the dependencies against the RustSec advisories, which it downloads.
@@ -174,6 +174,9 @@ release *args: _xtask
 # Push a release to a registry on loopback, verify it, and install it on a cluster, under qemu and as a Debian package.
 release-test: _programs (_as-root "the tests of a release" (nextest + " --test release --no-capture"))
 
+# Run each drop-in image's scripts and server in its root file system.
+drop-in-test: _programs (_as-root "the tests of the drop-in images" (nextest + " --test drop_in --no-capture"))
+
 # Write the committed bills of materials; needed after each change of dependencies.
 sbom: _xtask
     {{ xtask }} sbom
@@ -211,6 +214,9 @@ e2e *args: binaries build (_checks optimized args)
 
 # Run the checks on a cluster of the quick tier.
 e2e-quick *args: build (_checks "" ("--quick " + args))
+
+# Run clients, a lost leader, a backup and a restore on a cluster that has only IPv6.
+e2e-ipv6: build (_checks "QUORATE_E2E_IPV6=1" "clients faults::leader_pod_dies plugin::plugin_does_what_it_says backups::ensembles_come_back")
 
 _checks binaries args:
     @if [ {{ is_root }} = yes ] || [ -n "${KUBECONFIG:-}" ] || [[ "{{ args }}" = *--list* ]]; then \
@@ -261,7 +267,7 @@ _short-simulation:
     {{ debug }}/quorate-sim run --seeds 300
 
 # Run the full tier, for nightly runs and releases: the quick tier, and all other tests that end within minutes each.
-test-full: _tests unit monitoring docs check binaries _interop-beside-simulations e2e cross release-test
+test-full: _tests unit monitoring docs check binaries _interop-beside-simulations e2e cross drop-in-test release-test
 
 [parallel]
 _interop-beside-simulations: interop (_when-idle "_simulations")

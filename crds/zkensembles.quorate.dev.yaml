@@ -58,6 +58,33 @@ spec:
           spec:
             description: Desired state of a ZooKeeper-compatible ensemble.
             properties:
+              auth:
+                description: Users and the super user. None by default.
+                nullable: true
+                properties:
+                  superUserSecretName:
+                    description: >-
+                      A Secret whose key `password` has the password of the digest user `super`, who
+                      passes every ACL.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  usersSecretName:
+                    description: "A Secret with the users of SASL (DIGEST-MD5): each key is a user name, and its value the password."
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "auth may only use Secrets whose name ends in -quorate-files: copy the passwords into such a Secret"
+                  rule: >-
+                    (!has(self.usersSecretName) || self.usersSecretName.endsWith('-quorate-files'))
+                    && (!has(self.superUserSecretName) ||
+                    self.superUserSecretName.endsWith('-quorate-files'))
+                - message: "auth cannot use one Secret for both fields, because each of its keys would be a user: create a second Secret"
+                  rule: "!has(self.usersSecretName) || !has(self.superUserSecretName) || self.usersSecretName != self.superUserSecretName"
               backup:
                 description: Continuous backup to object storage or a volume. None by default.
                 nullable: true
@@ -295,6 +322,48 @@ spec:
                 x-kubernetes-validations:
                 - message: "bootstrap needs either fromBackup or fromEnsemble: write one of them, or remove bootstrap"
                   rule: has(self.fromBackup) != has(self.fromEnsemble)
+              clientService:
+                description: Additions to the Service `NAME-client`.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        labels and annotations cannot be of quorate.dev, or name, instance, component
+                        or managed-by of app.kubernetes.io, because the operator sets those; use another
+                        prefix
+                      rule: >-
+                        self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                        ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                        'app.kubernetes.io/managed-by']))
+                  dualStack:
+                    description: >-
+                      On a dual-stack cluster, gives these Services and the listeners an address of
+                      each IP family.
+                    type: boolean
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: Labels, beside those of the operator.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        labels and annotations cannot be of quorate.dev, or name, instance, component
+                        or managed-by of app.kubernetes.io, because the operator sets those; use another
+                        prefix
+                      rule: >-
+                        self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                        ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                        'app.kubernetes.io/managed-by']))
+                type: object
               config:
                 additionalProperties:
                   maxLength: 1024
@@ -1650,11 +1719,86 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            template cannot set labels and annotations of quorate.dev and
-                            app.kubernetes.io, because the operator finds its pods by them; use another prefix
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
                           rule: >-
-                            self.all(key, !key.startsWith('quorate.dev/') &&
-                            !key.startsWith('app.kubernetes.io/'))
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
+                      env:
+                        description: Environment variables of the server. Its settings belong into `spec.config`.
+                        items:
+                          description: An environment variable.
+                          properties:
+                            name:
+                              description: Its name.
+                              maxLength: 128
+                              minLength: 1
+                              pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                              type: string
+                            value:
+                              description: Its value.
+                              maxLength: 4096
+                              nullable: true
+                              type: string
+                            valueFrom:
+                              description: The source of its value, instead.
+                              nullable: true
+                              properties:
+                                configMapKeyRef:
+                                  description: A key of a ConfigMap.
+                                  nullable: true
+                                  properties:
+                                    key:
+                                      description: The key to select.
+                                      type: string
+                                    name:
+                                      description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                      type: string
+                                    optional:
+                                      description: Specify whether the ConfigMap or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                                fieldRef:
+                                  description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                  nullable: true
+                                  properties:
+                                    apiVersion:
+                                      description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                      type: string
+                                    fieldPath:
+                                      description: Path of the field to select in the specified API version.
+                                      type: string
+                                  required:
+                                  - fieldPath
+                                  type: object
+                                secretKeyRef:
+                                  description: A key of a Secret whose name ends in `-quorate-files`.
+                                  nullable: true
+                                  properties:
+                                    key:
+                                      description: The key of the secret to select from.  Must be a valid secret key.
+                                      type: string
+                                    name:
+                                      description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                      type: string
+                                    optional:
+                                      description: Specify whether the Secret or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                              type: object
+                          required:
+                          - name
+                          type: object
+                        maxItems: 64
+                        type: array
                       imagePullSecrets:
                         description: Secrets for pulling the image from its registry.
                         items:
@@ -1670,6 +1814,163 @@ spec:
                           type: object
                         maxItems: 16
                         type: array
+                      initContainers:
+                        description: >-
+                          Containers that run to their end before the server starts. They need the same
+                          permission.
+                        items:
+                          description: >-
+                            A container beside or before the server. Like the server, it has no privileges
+                            and a read-only root file system.
+                          properties:
+                            args:
+                              description: Arguments of the entry point.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            command:
+                              description: Replaces the entry point of the image.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            env:
+                              description: Its environment variables.
+                              items:
+                                description: An environment variable.
+                                properties:
+                                  name:
+                                    description: Its name.
+                                    maxLength: 128
+                                    minLength: 1
+                                    pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                                    type: string
+                                  value:
+                                    description: Its value.
+                                    maxLength: 4096
+                                    nullable: true
+                                    type: string
+                                  valueFrom:
+                                    description: The source of its value, instead.
+                                    nullable: true
+                                    properties:
+                                      configMapKeyRef:
+                                        description: A key of a ConfigMap.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key to select.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the ConfigMap or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                        nullable: true
+                                        properties:
+                                          apiVersion:
+                                            description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                            type: string
+                                          fieldPath:
+                                            description: Path of the field to select in the specified API version.
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      secretKeyRef:
+                                        description: A key of a Secret whose name ends in `-quorate-files`.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key of the secret to select from.  Must be a valid secret key.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the Secret or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 64
+                              type: array
+                            image:
+                              description: Its image.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Its name. `quorate`, `backup` and `restore` are taken.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Its CPU and memory.
+                              properties:
+                                limits:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Maximum that the container may use, e.g. `{memory: 128Mi}`."
+                                  maxProperties: 16
+                                  type: object
+                                requests:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Resources that the scheduler reserves, e.g. `{cpu: 100m}`."
+                                  maxProperties: 16
+                                  type: object
+                              type: object
+                            volumeMounts:
+                              description: Where the template's volumes are mounted. Only an `emptyDir` is writable.
+                              items:
+                                description: Where a volume is mounted.
+                                properties:
+                                  mountPath:
+                                    description: The directory, e.g. `/etc/collector`.
+                                    maxLength: 256
+                                    minLength: 2
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: >-
+                                        volumeMounts.mountPath must be an absolute path outside of /data, /conf and
+                                        /tls, which the operator uses; write for example /etc/collector
+                                      rule: >-
+                                        self.matches('^(/[A-Za-z0-9_][A-Za-z0-9._-]*)+$') &&
+                                        !self.matches('^/(data|conf|tls)(/|$)')
+                                  name:
+                                    description: Name of the volume.
+                                    maxLength: 63
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - mountPath
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                          required:
+                          - image
+                          - name
+                          type: object
+                        maxItems: 4
+                        type: array
                       labels:
                         additionalProperties:
                           maxLength: 63
@@ -1679,11 +1980,13 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            template cannot set labels and annotations of quorate.dev and
-                            app.kubernetes.io, because the operator finds its pods by them; use another prefix
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
                           rule: >-
-                            self.all(key, !key.startsWith('quorate.dev/') &&
-                            !key.startsWith('app.kubernetes.io/'))
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
                       nodeSelector:
                         additionalProperties:
                           maxLength: 63
@@ -1697,6 +2000,212 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                      securityContext:
+                        description: >-
+                          The user and groups of the pods. They need `securityContext` in `pods.allow` of
+                          the operator's chart.
+                        nullable: true
+                        properties:
+                          fsGroup:
+                            description: The group that owns the volumes.
+                            format: int32
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          runAsGroup:
+                            description: Their primary group.
+                            format: int32
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          runAsUser:
+                            description: The user of the containers. It cannot be root.
+                            format: int32
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          supplementalGroups:
+                            description: Further groups. None by default.
+                            items:
+                              format: int32
+                              type: integer
+                            maxItems: 16
+                            type: array
+                        type: object
+                      serviceAccountName:
+                        description: |-
+                          The service account of the pods, which `pods.allowedServiceAccounts` of the operator's chart must list. Its token is
+                          not mounted.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      sidecars:
+                        description: >-
+                          Containers beside the server. They need `containers` in `pods.allow` of the
+                          operator's chart.
+                        items:
+                          description: >-
+                            A container beside or before the server. Like the server, it has no privileges
+                            and a read-only root file system.
+                          properties:
+                            args:
+                              description: Arguments of the entry point.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            command:
+                              description: Replaces the entry point of the image.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            env:
+                              description: Its environment variables.
+                              items:
+                                description: An environment variable.
+                                properties:
+                                  name:
+                                    description: Its name.
+                                    maxLength: 128
+                                    minLength: 1
+                                    pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                                    type: string
+                                  value:
+                                    description: Its value.
+                                    maxLength: 4096
+                                    nullable: true
+                                    type: string
+                                  valueFrom:
+                                    description: The source of its value, instead.
+                                    nullable: true
+                                    properties:
+                                      configMapKeyRef:
+                                        description: A key of a ConfigMap.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key to select.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the ConfigMap or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                        nullable: true
+                                        properties:
+                                          apiVersion:
+                                            description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                            type: string
+                                          fieldPath:
+                                            description: Path of the field to select in the specified API version.
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      secretKeyRef:
+                                        description: A key of a Secret whose name ends in `-quorate-files`.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key of the secret to select from.  Must be a valid secret key.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the Secret or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 64
+                              type: array
+                            image:
+                              description: Its image.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Its name. `quorate`, `backup` and `restore` are taken.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Its CPU and memory.
+                              properties:
+                                limits:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Maximum that the container may use, e.g. `{memory: 128Mi}`."
+                                  maxProperties: 16
+                                  type: object
+                                requests:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Resources that the scheduler reserves, e.g. `{cpu: 100m}`."
+                                  maxProperties: 16
+                                  type: object
+                              type: object
+                            volumeMounts:
+                              description: Where the template's volumes are mounted. Only an `emptyDir` is writable.
+                              items:
+                                description: Where a volume is mounted.
+                                properties:
+                                  mountPath:
+                                    description: The directory, e.g. `/etc/collector`.
+                                    maxLength: 256
+                                    minLength: 2
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: >-
+                                        volumeMounts.mountPath must be an absolute path outside of /data, /conf and
+                                        /tls, which the operator uses; write for example /etc/collector
+                                      rule: >-
+                                        self.matches('^(/[A-Za-z0-9_][A-Za-z0-9._-]*)+$') &&
+                                        !self.matches('^/(data|conf|tls)(/|$)')
+                                  name:
+                                    description: Name of the volume.
+                                    maxLength: 63
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - mountPath
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                          required:
+                          - image
+                          - name
+                          type: object
+                        maxItems: 4
+                        type: array
+                      terminationGracePeriodSeconds:
+                        description: >-
+                          How long a pod may take to stop. The server needs five seconds to transfer its
+                          leadership. Defaults to 30.
+                        format: int32
+                        maximum: 600.0
+                        minimum: 10.0
+                        nullable: true
+                        type: integer
                       tolerations:
                         description: Taints of nodes that the pods tolerate.
                         items:
@@ -1742,10 +2251,121 @@ spec:
                           rule: >-
                             self.all(each, !has(each.operator) || each.operator in ['', 'Equal', 'Exists',
                             'Lt', 'Gt'])
-                      volumeMounts:
-                        description: Where these volumes are mounted.
+                      topologySpreadConstraints:
+                        description: |-
+                          Each replaces the operator's constraint with the same `topologyKey`. Without a `labelSelector`, it selects the
+                          servers of this template.
                         items:
-                          description: Where a volume is mounted, read-only.
+                          description: >-
+                            TopologySpreadConstraint specifies how to spread matching pods among the given
+                            topology.
+                          properties:
+                            labelSelector:
+                              description: >-
+                                LabelSelector is used to find matching pods. Pods that match this label
+                                selector are counted to determine the number of pods in their corresponding topology
+                                domain.
+                              properties:
+                                matchExpressions:
+                                  description: >-
+                                    matchExpressions is a list of label selector requirements. The requirements are
+                                    ANDed.
+                                  items:
+                                    description: >-
+                                      A label selector requirement is a selector that contains values, a key, and an
+                                      operator that relates the key and values.
+                                    properties:
+                                      key:
+                                        description: key is the label key that the selector applies to.
+                                        type: string
+                                      operator:
+                                        description: >-
+                                          operator represents a key's relationship to a set of values. Valid operators
+                                          are In, NotIn, Exists and DoesNotExist.
+                                        type: string
+                                      values:
+                                        description: >-
+                                          values is an array of string values. If the operator is In or NotIn, the values
+                                          array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                          array must be empty. This array is replaced during a strategic merge patch.
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  description: >-
+                                    matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                                    matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                                    "key", the operator is "In", and the values array contains only "value". The
+                                    requirements are ANDed.
+                                  type: object
+                              type: object
+                            matchLabelKeys:
+                              description: |-
+                                MatchLabelKeys is a set of pod label keys to select the pods over which spreading will be calculated. The keys are used to lookup values from the incoming pod labels, those key-value labels are ANDed with labelSelector to select the group of existing pods over which spreading will be calculated for the incoming pod. The same key is forbidden to exist in both MatchLabelKeys and LabelSelector. MatchLabelKeys cannot be set when LabelSelector isn't set. Keys that don't exist in the incoming pod labels will be ignored. A null or empty list means only match against labelSelector.
+
+                                This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              description: "MaxSkew describes the degree to which pods may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`, it is the maximum permitted difference between the number of matching pods in the target topology and the global minimum. The global minimum is the minimum number of matching pods in an eligible domain or zero if the number of eligible domains is less than MinDomains. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 2/2/1: In this case, the global minimum is 1. | zone1 | zone2 | zone3 | |  P P  |  P P  |   P   | - if MaxSkew is 1, incoming pod can only be scheduled to zone3 to become 2/2/2; scheduling it onto zone1(zone2) would make the ActualSkew(3-1) on zone1(zone2) violate MaxSkew(1). - if MaxSkew is 2, incoming pod can be scheduled onto any zone. When `whenUnsatisfiable=ScheduleAnyway`, it is used to give higher precedence to topologies that satisfy it. It's a required field. Default value is 1 and 0 is not allowed."
+                              format: int32
+                              type: integer
+                            minDomains:
+                              description: |-
+                                MinDomains indicates a minimum number of eligible domains. When the number of eligible domains with matching topology keys is less than minDomains, Pod Topology Spread treats "global minimum" as 0, and then the calculation of Skew is performed. And when the number of eligible domains with matching topology keys equals or greater than minDomains, this value has no effect on scheduling. As a result, when the number of eligible domains is less than minDomains, scheduler won't schedule more than maxSkew Pods to those domains. If value is nil, the constraint behaves as if MinDomains is equal to 1. Valid values are integers greater than 0. When value is not nil, WhenUnsatisfiable must be DoNotSchedule.
+
+                                For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
+                              format: int32
+                              type: integer
+                            nodeAffinityPolicy:
+                              description: |-
+                                NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
+
+                                If this value is nil, the behavior is equivalent to the Honor policy.
+                              type: string
+                            nodeTaintsPolicy:
+                              description: |-
+                                NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
+
+                                If this value is nil, the behavior is equivalent to the Ignore policy.
+                              type: string
+                            topologyKey:
+                              description: >-
+                                TopologyKey is the key of node labels. Nodes that have a label with this key
+                                and identical values are considered to be in the same topology. We consider each
+                                <key, value> as a "bucket", and try to put balanced number of pods into each
+                                bucket. We define a domain as a particular instance of a topology. Also, we define an
+                                eligible domain as a domain whose nodes meet the requirements of
+                                nodeAffinityPolicy and nodeTaintsPolicy. e.g. If TopologyKey is "kubernetes.io/hostname", each
+                                Node is a domain of that topology. And, if TopologyKey is
+                                "topology.kubernetes.io/zone", each zone is a domain of that topology. It's a required field.
+                              type: string
+                            whenUnsatisfiable:
+                              description: |-
+                                WhenUnsatisfiable indicates how to deal with a pod if it doesn't satisfy the spread constraint. - DoNotSchedule (default) tells the scheduler not to schedule it. - ScheduleAnyway tells the scheduler to schedule the pod in any location,
+                                  but giving higher precedence to topologies that would help reduce the
+                                  skew.
+                                A constraint is considered "Unsatisfiable" for an incoming pod if and only if every possible node assignment for that pod would violate "MaxSkew" on some topology. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 3/1/1: | zone1 | zone2 | zone3 | | P P P |   P   |   P   | If WhenUnsatisfiable is set to DoNotSchedule, incoming pod can only be scheduled to zone2(zone3) to become 3/2/1(3/1/2) as ActualSkew(2-1) on zone2(zone3) satisfies MaxSkew(1). In other words, the cluster can still be imbalanced, but scheduler won't make it *more* imbalanced. It's a required field.
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        maxItems: 8
+                        type: array
+                      volumeMounts:
+                        description: Where the server has these volumes, read-only.
+                        items:
+                          description: Where a volume is mounted.
                           properties:
                             mountPath:
                               description: The directory, e.g. `/etc/collector`.
@@ -1778,9 +2398,7 @@ spec:
                           Secrets and ConfigMaps with files that are used in settings, such as
                           `quorate.traces.caFile`.
                         items:
-                          description: >-
-                            A volume of the pods with the files of a Secret or a ConfigMap in the
-                            ensemble's namespace.
+                          description: "A volume of the pods: a Secret or a ConfigMap in the ensemble's namespace, or an empty directory."
                           properties:
                             configMap:
                               description: "A ConfigMap, e.g. `{name: collector-ca}`."
@@ -1827,6 +2445,18 @@ spec:
                                   type: boolean
                               required:
                               - name
+                              type: object
+                            emptyDir:
+                              description: "An empty directory for sidecars and init containers, e.g. `{sizeLimit: 100Mi}`."
+                              nullable: true
+                              properties:
+                                medium:
+                                  description: "medium represents what type of storage medium should back this directory. The default is \"\" which means to use the node's default medium. Must be an empty string (default) or Memory. More info: https://kubernetes.io/docs/concepts/storage/volumes#emptydir"
+                                  type: string
+                                sizeLimit:
+                                  description: "sizeLimit is the total amount of local storage required for this EmptyDir volume. The size limit is also applicable for memory medium. The maximum usage on memory medium EmptyDir would be the minimum value between the SizeLimit specified here and the sum of memory limits of all containers in a pod. The default is nil which means that the limit is undefined. More info: https://kubernetes.io/docs/concepts/storage/volumes#emptydir"
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
                               type: object
                             name:
                               description: Name of the volume, for `volumeMounts`.
@@ -1887,11 +2517,8 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: "a volume of the template must be either a Secret or a ConfigMap: write secret: {secretName: NAME} or configMap: {name: NAME}"
-                            rule: >-
-                              has(self.secret) != has(self.configMap) && (!has(self.secret) ||
-                              has(self.secret.secretName)) && (!has(self.configMap) || (has(self.configMap.name) &&
-                              size(self.configMap.name) > 0))
+                          - message: "a volume of the template must be either a Secret or a ConfigMap, or an empty directory: write secret: {secretName: NAME}, configMap: {name: NAME} or emptyDir: {}"
+                            rule: "(has(self.emptyDir) ? !has(self.secret) && !has(self.configMap) : has(self.secret) != has(self.configMap)) && (!has(self.secret) || has(self.secret.secretName)) && (!has(self.configMap) || (has(self.configMap.name) && size(self.configMap.name) > 0))"
                           - message: "servers may only read Secrets whose name ends in -quorate-files: copy the files into such a Secret, for example NAME-quorate-files"
                             rule: "!has(self.secret) || !has(self.secret.secretName) || self.secret.secretName.endsWith('-quorate-files')"
                         maxItems: 16
@@ -2008,8 +2635,8 @@ spec:
                       mode:
                         default: Disabled
                         description: |-
-                          Disabled, or Require: servers only accept each other with a certificate. It cannot be changed after the
-                          ensemble was created.
+                          Disabled, or Require: servers only accept each other with a certificate. Turning it on later restarts
+                          each server three times. It cannot be turned off.
                         enum:
                         - Disabled
                         - Require
@@ -2111,6 +2738,78 @@ spec:
               voters:
                 description: "The servers that vote: they elect the leader and acknowledge every write."
                 properties:
+                  logStorage:
+                    description: |-
+                      A second volume of each voter, for the transaction log. It can only be chosen when the ensemble is created.
+                      By default the log is on the first volume.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          maxLength: 4096
+                          type: string
+                        description: >-
+                          Annotations that it adds likewise. Those of `kubernetes.io` control the binding
+                          of volumes, and are refused.
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
+                          rule: >-
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        description: Labels that the operator adds to the claims once they exist. It removes none.
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
+                          rule: >-
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
+                      size:
+                        description: |-
+                          Size of each voter's volume, e.g. `10Gi`. It can be raised if the storage class allows that; the volumes
+                          then grow one at a time.
+                        maxLength: 32
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: "storage.size must be a quantity: write a number with a unit, such as 10Gi"
+                          rule: isQuantity(string(self))
+                        - message: "storage.size must be more than zero: write for example 10Gi"
+                          rule: "!isQuantity(string(self)) || quantity(string(self)).compareTo(quantity('0')) > 0"
+                      storageClassName:
+                        description: Storage class of the volumes. Defaults to the default class of the cluster.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - size
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        storage.storageClassName cannot be changed, because existing volumes keep their
+                        class; set it back to its old value, or create a new ZkEnsemble with the other
+                        class and move the data
+                      rule: >-
+                        has(self.storageClassName) == has(oldSelf.storageClassName) &&
+                        (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+                    - message: >-
+                        storage.size cannot be lowered, because volumes cannot shrink; set it back to
+                        its old value, or create a new ZkEnsemble with smaller volumes and move the data
+                      rule: quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0
                   replaceUnavailableAfter:
                     description: |-
                       How long a voter may be unavailable, e.g. `15m`, before the operator starts a replacement that votes in
@@ -2178,6 +2877,40 @@ spec:
                   storage:
                     description: The volume of each voter.
                     properties:
+                      annotations:
+                        additionalProperties:
+                          maxLength: 4096
+                          type: string
+                        description: >-
+                          Annotations that it adds likewise. Those of `kubernetes.io` control the binding
+                          of volumes, and are refused.
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
+                          rule: >-
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        description: Labels that the operator adds to the claims once they exist. It removes none.
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
+                          rule: >-
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
                       size:
                         description: |-
                           Size of each voter's volume, e.g. `10Gi`. It can be raised if the storage class allows that; the volumes
@@ -3063,11 +3796,86 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            template cannot set labels and annotations of quorate.dev and
-                            app.kubernetes.io, because the operator finds its pods by them; use another prefix
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
                           rule: >-
-                            self.all(key, !key.startsWith('quorate.dev/') &&
-                            !key.startsWith('app.kubernetes.io/'))
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
+                      env:
+                        description: Environment variables of the server. Its settings belong into `spec.config`.
+                        items:
+                          description: An environment variable.
+                          properties:
+                            name:
+                              description: Its name.
+                              maxLength: 128
+                              minLength: 1
+                              pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                              type: string
+                            value:
+                              description: Its value.
+                              maxLength: 4096
+                              nullable: true
+                              type: string
+                            valueFrom:
+                              description: The source of its value, instead.
+                              nullable: true
+                              properties:
+                                configMapKeyRef:
+                                  description: A key of a ConfigMap.
+                                  nullable: true
+                                  properties:
+                                    key:
+                                      description: The key to select.
+                                      type: string
+                                    name:
+                                      description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                      type: string
+                                    optional:
+                                      description: Specify whether the ConfigMap or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                                fieldRef:
+                                  description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                  nullable: true
+                                  properties:
+                                    apiVersion:
+                                      description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                      type: string
+                                    fieldPath:
+                                      description: Path of the field to select in the specified API version.
+                                      type: string
+                                  required:
+                                  - fieldPath
+                                  type: object
+                                secretKeyRef:
+                                  description: A key of a Secret whose name ends in `-quorate-files`.
+                                  nullable: true
+                                  properties:
+                                    key:
+                                      description: The key of the secret to select from.  Must be a valid secret key.
+                                      type: string
+                                    name:
+                                      description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                      type: string
+                                    optional:
+                                      description: Specify whether the Secret or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                              type: object
+                          required:
+                          - name
+                          type: object
+                        maxItems: 64
+                        type: array
                       imagePullSecrets:
                         description: Secrets for pulling the image from its registry.
                         items:
@@ -3083,6 +3891,163 @@ spec:
                           type: object
                         maxItems: 16
                         type: array
+                      initContainers:
+                        description: >-
+                          Containers that run to their end before the server starts. They need the same
+                          permission.
+                        items:
+                          description: >-
+                            A container beside or before the server. Like the server, it has no privileges
+                            and a read-only root file system.
+                          properties:
+                            args:
+                              description: Arguments of the entry point.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            command:
+                              description: Replaces the entry point of the image.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            env:
+                              description: Its environment variables.
+                              items:
+                                description: An environment variable.
+                                properties:
+                                  name:
+                                    description: Its name.
+                                    maxLength: 128
+                                    minLength: 1
+                                    pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                                    type: string
+                                  value:
+                                    description: Its value.
+                                    maxLength: 4096
+                                    nullable: true
+                                    type: string
+                                  valueFrom:
+                                    description: The source of its value, instead.
+                                    nullable: true
+                                    properties:
+                                      configMapKeyRef:
+                                        description: A key of a ConfigMap.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key to select.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the ConfigMap or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                        nullable: true
+                                        properties:
+                                          apiVersion:
+                                            description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                            type: string
+                                          fieldPath:
+                                            description: Path of the field to select in the specified API version.
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      secretKeyRef:
+                                        description: A key of a Secret whose name ends in `-quorate-files`.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key of the secret to select from.  Must be a valid secret key.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the Secret or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 64
+                              type: array
+                            image:
+                              description: Its image.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Its name. `quorate`, `backup` and `restore` are taken.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Its CPU and memory.
+                              properties:
+                                limits:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Maximum that the container may use, e.g. `{memory: 128Mi}`."
+                                  maxProperties: 16
+                                  type: object
+                                requests:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Resources that the scheduler reserves, e.g. `{cpu: 100m}`."
+                                  maxProperties: 16
+                                  type: object
+                              type: object
+                            volumeMounts:
+                              description: Where the template's volumes are mounted. Only an `emptyDir` is writable.
+                              items:
+                                description: Where a volume is mounted.
+                                properties:
+                                  mountPath:
+                                    description: The directory, e.g. `/etc/collector`.
+                                    maxLength: 256
+                                    minLength: 2
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: >-
+                                        volumeMounts.mountPath must be an absolute path outside of /data, /conf and
+                                        /tls, which the operator uses; write for example /etc/collector
+                                      rule: >-
+                                        self.matches('^(/[A-Za-z0-9_][A-Za-z0-9._-]*)+$') &&
+                                        !self.matches('^/(data|conf|tls)(/|$)')
+                                  name:
+                                    description: Name of the volume.
+                                    maxLength: 63
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - mountPath
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                          required:
+                          - image
+                          - name
+                          type: object
+                        maxItems: 4
+                        type: array
                       labels:
                         additionalProperties:
                           maxLength: 63
@@ -3092,11 +4057,13 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: >-
-                            template cannot set labels and annotations of quorate.dev and
-                            app.kubernetes.io, because the operator finds its pods by them; use another prefix
+                            labels and annotations cannot be of quorate.dev, or name, instance, component
+                            or managed-by of app.kubernetes.io, because the operator sets those; use another
+                            prefix
                           rule: >-
-                            self.all(key, !key.startsWith('quorate.dev/') &&
-                            !key.startsWith('app.kubernetes.io/'))
+                            self.all(key, !key.startsWith('quorate.dev/') && !(key in
+                            ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component',
+                            'app.kubernetes.io/managed-by']))
                       nodeSelector:
                         additionalProperties:
                           maxLength: 63
@@ -3110,6 +4077,212 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                      securityContext:
+                        description: >-
+                          The user and groups of the pods. They need `securityContext` in `pods.allow` of
+                          the operator's chart.
+                        nullable: true
+                        properties:
+                          fsGroup:
+                            description: The group that owns the volumes.
+                            format: int32
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          runAsGroup:
+                            description: Their primary group.
+                            format: int32
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          runAsUser:
+                            description: The user of the containers. It cannot be root.
+                            format: int32
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          supplementalGroups:
+                            description: Further groups. None by default.
+                            items:
+                              format: int32
+                              type: integer
+                            maxItems: 16
+                            type: array
+                        type: object
+                      serviceAccountName:
+                        description: |-
+                          The service account of the pods, which `pods.allowedServiceAccounts` of the operator's chart must list. Its token is
+                          not mounted.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      sidecars:
+                        description: >-
+                          Containers beside the server. They need `containers` in `pods.allow` of the
+                          operator's chart.
+                        items:
+                          description: >-
+                            A container beside or before the server. Like the server, it has no privileges
+                            and a read-only root file system.
+                          properties:
+                            args:
+                              description: Arguments of the entry point.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            command:
+                              description: Replaces the entry point of the image.
+                              items:
+                                type: string
+                              maxItems: 64
+                              type: array
+                            env:
+                              description: Its environment variables.
+                              items:
+                                description: An environment variable.
+                                properties:
+                                  name:
+                                    description: Its name.
+                                    maxLength: 128
+                                    minLength: 1
+                                    pattern: ^[A-Za-z_][A-Za-z0-9_.-]*$
+                                    type: string
+                                  value:
+                                    description: Its value.
+                                    maxLength: 4096
+                                    nullable: true
+                                    type: string
+                                  valueFrom:
+                                    description: The source of its value, instead.
+                                    nullable: true
+                                    properties:
+                                      configMapKeyRef:
+                                        description: A key of a ConfigMap.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key to select.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the ConfigMap or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                      fieldRef:
+                                        description: "A field of the pod, e.g. `{fieldPath: status.hostIP}`."
+                                        nullable: true
+                                        properties:
+                                          apiVersion:
+                                            description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                            type: string
+                                          fieldPath:
+                                            description: Path of the field to select in the specified API version.
+                                            type: string
+                                        required:
+                                        - fieldPath
+                                        type: object
+                                      secretKeyRef:
+                                        description: A key of a Secret whose name ends in `-quorate-files`.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: The key of the secret to select from.  Must be a valid secret key.
+                                            type: string
+                                          name:
+                                            description: "Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names"
+                                            type: string
+                                          optional:
+                                            description: Specify whether the Secret or its key must be defined
+                                            type: boolean
+                                        required:
+                                        - key
+                                        - name
+                                        type: object
+                                    type: object
+                                required:
+                                - name
+                                type: object
+                              maxItems: 64
+                              type: array
+                            image:
+                              description: Its image.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Its name. `quorate`, `backup` and `restore` are taken.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            resources:
+                              description: Its CPU and memory.
+                              properties:
+                                limits:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Maximum that the container may use, e.g. `{memory: 128Mi}`."
+                                  maxProperties: 16
+                                  type: object
+                                requests:
+                                  additionalProperties:
+                                    maxLength: 32
+                                    x-kubernetes-int-or-string: true
+                                  description: "Resources that the scheduler reserves, e.g. `{cpu: 100m}`."
+                                  maxProperties: 16
+                                  type: object
+                              type: object
+                            volumeMounts:
+                              description: Where the template's volumes are mounted. Only an `emptyDir` is writable.
+                              items:
+                                description: Where a volume is mounted.
+                                properties:
+                                  mountPath:
+                                    description: The directory, e.g. `/etc/collector`.
+                                    maxLength: 256
+                                    minLength: 2
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: >-
+                                        volumeMounts.mountPath must be an absolute path outside of /data, /conf and
+                                        /tls, which the operator uses; write for example /etc/collector
+                                      rule: >-
+                                        self.matches('^(/[A-Za-z0-9_][A-Za-z0-9._-]*)+$') &&
+                                        !self.matches('^/(data|conf|tls)(/|$)')
+                                  name:
+                                    description: Name of the volume.
+                                    maxLength: 63
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - mountPath
+                                - name
+                                type: object
+                              maxItems: 16
+                              type: array
+                          required:
+                          - image
+                          - name
+                          type: object
+                        maxItems: 4
+                        type: array
+                      terminationGracePeriodSeconds:
+                        description: >-
+                          How long a pod may take to stop. The server needs five seconds to transfer its
+                          leadership. Defaults to 30.
+                        format: int32
+                        maximum: 600.0
+                        minimum: 10.0
+                        nullable: true
+                        type: integer
                       tolerations:
                         description: Taints of nodes that the pods tolerate.
                         items:
@@ -3155,10 +4328,121 @@ spec:
                           rule: >-
                             self.all(each, !has(each.operator) || each.operator in ['', 'Equal', 'Exists',
                             'Lt', 'Gt'])
-                      volumeMounts:
-                        description: Where these volumes are mounted.
+                      topologySpreadConstraints:
+                        description: |-
+                          Each replaces the operator's constraint with the same `topologyKey`. Without a `labelSelector`, it selects the
+                          servers of this template.
                         items:
-                          description: Where a volume is mounted, read-only.
+                          description: >-
+                            TopologySpreadConstraint specifies how to spread matching pods among the given
+                            topology.
+                          properties:
+                            labelSelector:
+                              description: >-
+                                LabelSelector is used to find matching pods. Pods that match this label
+                                selector are counted to determine the number of pods in their corresponding topology
+                                domain.
+                              properties:
+                                matchExpressions:
+                                  description: >-
+                                    matchExpressions is a list of label selector requirements. The requirements are
+                                    ANDed.
+                                  items:
+                                    description: >-
+                                      A label selector requirement is a selector that contains values, a key, and an
+                                      operator that relates the key and values.
+                                    properties:
+                                      key:
+                                        description: key is the label key that the selector applies to.
+                                        type: string
+                                      operator:
+                                        description: >-
+                                          operator represents a key's relationship to a set of values. Valid operators
+                                          are In, NotIn, Exists and DoesNotExist.
+                                        type: string
+                                      values:
+                                        description: >-
+                                          values is an array of string values. If the operator is In or NotIn, the values
+                                          array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                          array must be empty. This array is replaced during a strategic merge patch.
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  description: >-
+                                    matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                                    matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                                    "key", the operator is "In", and the values array contains only "value". The
+                                    requirements are ANDed.
+                                  type: object
+                              type: object
+                            matchLabelKeys:
+                              description: |-
+                                MatchLabelKeys is a set of pod label keys to select the pods over which spreading will be calculated. The keys are used to lookup values from the incoming pod labels, those key-value labels are ANDed with labelSelector to select the group of existing pods over which spreading will be calculated for the incoming pod. The same key is forbidden to exist in both MatchLabelKeys and LabelSelector. MatchLabelKeys cannot be set when LabelSelector isn't set. Keys that don't exist in the incoming pod labels will be ignored. A null or empty list means only match against labelSelector.
+
+                                This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              description: "MaxSkew describes the degree to which pods may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`, it is the maximum permitted difference between the number of matching pods in the target topology and the global minimum. The global minimum is the minimum number of matching pods in an eligible domain or zero if the number of eligible domains is less than MinDomains. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 2/2/1: In this case, the global minimum is 1. | zone1 | zone2 | zone3 | |  P P  |  P P  |   P   | - if MaxSkew is 1, incoming pod can only be scheduled to zone3 to become 2/2/2; scheduling it onto zone1(zone2) would make the ActualSkew(3-1) on zone1(zone2) violate MaxSkew(1). - if MaxSkew is 2, incoming pod can be scheduled onto any zone. When `whenUnsatisfiable=ScheduleAnyway`, it is used to give higher precedence to topologies that satisfy it. It's a required field. Default value is 1 and 0 is not allowed."
+                              format: int32
+                              type: integer
+                            minDomains:
+                              description: |-
+                                MinDomains indicates a minimum number of eligible domains. When the number of eligible domains with matching topology keys is less than minDomains, Pod Topology Spread treats "global minimum" as 0, and then the calculation of Skew is performed. And when the number of eligible domains with matching topology keys equals or greater than minDomains, this value has no effect on scheduling. As a result, when the number of eligible domains is less than minDomains, scheduler won't schedule more than maxSkew Pods to those domains. If value is nil, the constraint behaves as if MinDomains is equal to 1. Valid values are integers greater than 0. When value is not nil, WhenUnsatisfiable must be DoNotSchedule.
+
+                                For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
+                              format: int32
+                              type: integer
+                            nodeAffinityPolicy:
+                              description: |-
+                                NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
+
+                                If this value is nil, the behavior is equivalent to the Honor policy.
+                              type: string
+                            nodeTaintsPolicy:
+                              description: |-
+                                NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
+
+                                If this value is nil, the behavior is equivalent to the Ignore policy.
+                              type: string
+                            topologyKey:
+                              description: >-
+                                TopologyKey is the key of node labels. Nodes that have a label with this key
+                                and identical values are considered to be in the same topology. We consider each
+                                <key, value> as a "bucket", and try to put balanced number of pods into each
+                                bucket. We define a domain as a particular instance of a topology. Also, we define an
+                                eligible domain as a domain whose nodes meet the requirements of
+                                nodeAffinityPolicy and nodeTaintsPolicy. e.g. If TopologyKey is "kubernetes.io/hostname", each
+                                Node is a domain of that topology. And, if TopologyKey is
+                                "topology.kubernetes.io/zone", each zone is a domain of that topology. It's a required field.
+                              type: string
+                            whenUnsatisfiable:
+                              description: |-
+                                WhenUnsatisfiable indicates how to deal with a pod if it doesn't satisfy the spread constraint. - DoNotSchedule (default) tells the scheduler not to schedule it. - ScheduleAnyway tells the scheduler to schedule the pod in any location,
+                                  but giving higher precedence to topologies that would help reduce the
+                                  skew.
+                                A constraint is considered "Unsatisfiable" for an incoming pod if and only if every possible node assignment for that pod would violate "MaxSkew" on some topology. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 3/1/1: | zone1 | zone2 | zone3 | | P P P |   P   |   P   | If WhenUnsatisfiable is set to DoNotSchedule, incoming pod can only be scheduled to zone2(zone3) to become 3/2/1(3/1/2) as ActualSkew(2-1) on zone2(zone3) satisfies MaxSkew(1). In other words, the cluster can still be imbalanced, but scheduler won't make it *more* imbalanced. It's a required field.
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        maxItems: 8
+                        type: array
+                      volumeMounts:
+                        description: Where the server has these volumes, read-only.
+                        items:
+                          description: Where a volume is mounted.
                           properties:
                             mountPath:
                               description: The directory, e.g. `/etc/collector`.
@@ -3191,9 +4475,7 @@ spec:
                           Secrets and ConfigMaps with files that are used in settings, such as
                           `quorate.traces.caFile`.
                         items:
-                          description: >-
-                            A volume of the pods with the files of a Secret or a ConfigMap in the
-                            ensemble's namespace.
+                          description: "A volume of the pods: a Secret or a ConfigMap in the ensemble's namespace, or an empty directory."
                           properties:
                             configMap:
                               description: "A ConfigMap, e.g. `{name: collector-ca}`."
@@ -3240,6 +4522,18 @@ spec:
                                   type: boolean
                               required:
                               - name
+                              type: object
+                            emptyDir:
+                              description: "An empty directory for sidecars and init containers, e.g. `{sizeLimit: 100Mi}`."
+                              nullable: true
+                              properties:
+                                medium:
+                                  description: "medium represents what type of storage medium should back this directory. The default is \"\" which means to use the node's default medium. Must be an empty string (default) or Memory. More info: https://kubernetes.io/docs/concepts/storage/volumes#emptydir"
+                                  type: string
+                                sizeLimit:
+                                  description: "sizeLimit is the total amount of local storage required for this EmptyDir volume. The size limit is also applicable for memory medium. The maximum usage on memory medium EmptyDir would be the minimum value between the SizeLimit specified here and the sum of memory limits of all containers in a pod. The default is nil which means that the limit is undefined. More info: https://kubernetes.io/docs/concepts/storage/volumes#emptydir"
+                                  nullable: true
+                                  x-kubernetes-int-or-string: true
                               type: object
                             name:
                               description: Name of the volume, for `volumeMounts`.
@@ -3300,11 +4594,8 @@ spec:
                           - name
                           type: object
                           x-kubernetes-validations:
-                          - message: "a volume of the template must be either a Secret or a ConfigMap: write secret: {secretName: NAME} or configMap: {name: NAME}"
-                            rule: >-
-                              has(self.secret) != has(self.configMap) && (!has(self.secret) ||
-                              has(self.secret.secretName)) && (!has(self.configMap) || (has(self.configMap.name) &&
-                              size(self.configMap.name) > 0))
+                          - message: "a volume of the template must be either a Secret or a ConfigMap, or an empty directory: write secret: {secretName: NAME}, configMap: {name: NAME} or emptyDir: {}"
+                            rule: "(has(self.emptyDir) ? !has(self.secret) && !has(self.configMap) : has(self.secret) != has(self.configMap)) && (!has(self.secret) || has(self.secret.secretName)) && (!has(self.configMap) || (has(self.configMap.name) && size(self.configMap.name) > 0))"
                           - message: "servers may only read Secrets whose name ends in -quorate-files: copy the files into such a Secret, for example NAME-quorate-files"
                             rule: "!has(self.secret) || !has(self.secret.secretName) || self.secret.secretName.endsWith('-quorate-files')"
                         maxItems: 16
@@ -3319,13 +4610,25 @@ spec:
                 required:
                 - storage
                 type: object
+                x-kubernetes-validations:
+                - message: >-
+                    voters.logStorage cannot be added or removed, because the log stays on its
+                    volume; set it back, or create a new ZkEnsemble and move the data
+                  rule: has(self.logStorage) == has(oldSelf.logStorage)
             required:
             - voters
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of an ensemble.
             nullable: true
             properties:
+              assignedIds:
+                description: >-
+                  Whether the cluster assigns the user and groups of the pods. It is set once,
+                  with the id of the ensemble.
+                type: boolean
               backup:
                 description: The backup; absent without `spec.backup`.
                 nullable: true
@@ -3642,7 +4945,9 @@ spec:
                 - state
                 type: object
               observedGeneration:
-                description: Generation of the spec that this status describes.
+                description: >-
+                  Generation of the spec that this status describes; -1 until an operator has
+                  seen the object.
                 format: int64
                 nullable: true
                 type: integer
@@ -3747,6 +5052,17 @@ spec:
                 required:
                 - lease
                 type: object
+              peerTls:
+                description: >-
+                  The phases in which TLS between servers is turned on. Servers in adjacent
+                  phases can connect to each other.
+                enum:
+                - Disabled
+                - Accept
+                - Prefer
+                - Require
+                nullable: true
+                type: string
               recovery:
                 description: The last recovery from the loss of a quorum, and the last request for one.
                 nullable: true
@@ -3827,16 +5143,16 @@ spec:
         - message: "listeners with tls Require have no port while tls.client.mode is Disabled: set tls.client.mode to Allow or Require, or remove tls from the listeners"
           rule: "!has(self.spec.listeners) || self.spec.listeners.all(listener, !has(listener.tls) || listener.tls != 'Require') || (has(self.spec.tls) && has(self.spec.tls.client) && has(self.spec.tls.client.mode) && self.spec.tls.client.mode != 'Disabled')"
         - message: >-
-            tls.peer.mode cannot be changed, because servers with and without TLS cannot
-            talk to each other during the restarts; set it back to its old value, or create a
-            new ZkEnsemble with the other mode and move the data
-          rule: "(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) ? self.spec.tls.peer.mode : 'Disabled') == (has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled')"
+            tls.peer.mode cannot be changed unless status.peerTls is Disabled, because TLS
+            between servers cannot be turned off; set it back to its old value. If the status
+            lacks that field, wait for the operator or upgrade it
+          rule: "(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) ? self.spec.tls.peer.mode : 'Disabled') == (has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled') || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled')"
         - message: >-
             tls.secretName and tls.issuerRef cannot be changed while peer.mode is Require,
             because servers with certificates of the old and the new CA would refuse each
             other; set them back to their old values, and replace the content of the Secret,
             with both CAs in ca.crt for some time
-          rule: "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
+          rule: "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
         - message: >-
             bootstrap cannot be changed, because it says how the ensemble began; set it
             back to its old value, or create a new ZkEnsemble with the other one

@@ -58,6 +58,18 @@ certificates:
   # *.example.com for all names below example.com.
   allowedHostNames: []
 
+# Whether the cluster assigns the user and groups of pods, as OpenShift does: true, false, or auto, which detects
+# OpenShift. It applies to the operator and to new ensembles.
+assignedIds: auto
+
+# What the pod templates of ensembles may use.
+pods:
+  # containers: sidecars and init containers. envReferences: variables from ConfigMaps, and from Secrets whose names end
+  # in -quorate-files. securityContext: the user and groups.
+  allow: []
+  # Names of service accounts, or * for all.
+  allowedServiceAccounts: []
+
 crds:
   # Install and upgrade the CRD with the chart.
   install: true

@@ -183,10 +183,9 @@ async fn go_on<M: Members>(
     let reported = before.as_ref().and_then(|s| s.observed_generation);
     context.turns.sees(ensemble, reported, plan.rests);
     // What the first leader makes true is so from here on.
-    let ensemble = &ValidatedEnsemble {
-        formation: plan.formation.clone(),
-        ..ensemble.clone()
-    };
+    let mut planned = ensemble.clone();
+    (planned.formation, planned.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
+    let ensemble = &planned;
     // What is decided by is on record before anything is done by it.
     let latched = status::latch(before.as_ref(), ensemble, &plan);
     let object = write(context, object, namespace, name, &latched).await?;

@@ -34,6 +34,7 @@ pub(crate) fn seconds_ago(seconds: i64) -> Timestamp {
 
 pub(crate) fn defaults() -> Defaults {
     Defaults {
+        pods: Default::default(),
         key: RootKey::from_bytes(&[7; 32]).unwrap().into(),
         server_image: "registry.example/quorate:1".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
@@ -120,7 +121,8 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
                 uid: "uid-of-set".to_owned(),
                 version: "7".to_owned(),
             },
-            claim_size: Some(ensemble.storage_size.clone()),
+            claim_size: Some(ensemble.storage.size.clone()),
+            log_claim_size: ensemble.log_storage.as_ref().map(|log| log.size.clone()),
             settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
@@ -128,6 +130,10 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
         volumes: members
             .iter()
             .map(|id| (*id, volume(ensemble, *id)))
+            .collect(),
+        log_volumes: members
+            .iter()
+            .filter_map(|id| Some((*id, log_volume(ensemble, *id)?)))
             .collect(),
         observers: ensemble
             .observers
@@ -167,7 +173,8 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
             voter_replicas: 1,
-            claim_size: Some(ensemble.storage_size.clone()),
+            claim_size: Some(ensemble.storage.size.clone()),
+            log_claim_size: ensemble.log_storage.as_ref().map(|log| log.size.clone()),
             settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
@@ -285,19 +292,30 @@ pub(crate) fn voter(
     }
 }
 
+fn log_volume(ensemble: &ValidatedEnsemble, id: u8) -> Option<ServerVolume> {
+    let spec = ensemble.log_storage.as_ref()?;
+    Some(ServerVolume {
+        claim: spec.claim_of(&ensemble.pod_of(id)),
+        requested: spec.size.clone(),
+        capacity: Some(spec.size.clone()),
+        ..volume(ensemble, id)
+    })
+}
+
 /// A volume that is as wanted, of a class that lets it grow.
 pub(crate) fn volume(ensemble: &ValidatedEnsemble, id: u8) -> ServerVolume {
     ServerVolume {
         claim: ensemble.claim_of(id),
         version: "5".to_owned(),
-        requested: ensemble.storage_size.clone(),
-        capacity: Some(ensemble.storage_size.clone()),
+        requested: ensemble.storage.size.clone(),
+        capacity: Some(ensemble.storage.size.clone()),
         class: Some("fast".to_owned()),
         expandable: Some(true),
         pending_since: None,
         trouble: None,
         owned: false,
         origin: Origin::default(),
+        lacks_metadata: false,
     }
 }
 

@@ -19,6 +19,7 @@ use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml};
 use quorate_operator::call_limit::{self, CallLimit};
 use quorate_operator::ensemble::validate::Defaults;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
+use quorate_operator::ensemble::validate::pods::{Permission, PodRules};
 use quorate_operator::ensemble::{Context, controller};
 #[cfg(feature = "failpoints")]
 use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, Failpoints, Switch};
@@ -68,7 +69,7 @@ struct RunArguments {
     /// DNS domain of the cluster
     #[arg(long, env = "QUORATE_CLUSTER_DOMAIN", default_value = "cluster.local")]
     cluster_domain: String,
-    /// Address of /healthz, /readyz and /metrics
+    /// Address of /healthz, /readyz and /metrics. 0.0.0.0 includes IPv6
     #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8080")]
     listen: SocketAddr,
     /// Name of this operator in the Lease, e.g. the name of its pod
@@ -86,6 +87,8 @@ struct RunArguments {
     failpoint_exits: u64,
     #[command(flatten)]
     issuing: IssuingArguments,
+    #[command(flatten)]
+    pods: PodArguments,
     #[command(flatten)]
     traces: TraceArguments,
     /// Write the log as JSON lines
@@ -141,6 +144,30 @@ impl IssuingArguments {
         IssuingRules {
             issuers: self.allowed_issuers.clone(),
             host_names: self.allowed_host_names.clone(),
+        }
+    }
+}
+
+/// The rules for the pods of ensembles.
+#[derive(Debug, clap::Args)]
+struct PodArguments {
+    /// Give the pods of new ensembles no user and groups, because the cluster assigns them
+    #[arg(long, env = "QUORATE_ASSIGNED_IDS")]
+    assigned_ids: bool,
+    /// Comma-separated groups of fields that templates may use. Defaults to none
+    #[arg(long, env = "QUORATE_POD_PERMISSIONS", value_delimiter = ',')]
+    pod_permissions: Vec<Permission>,
+    /// Comma-separated service accounts that templates may use, or * for all. Defaults to none
+    #[arg(long, env = "QUORATE_ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',')]
+    allowed_service_accounts: Vec<String>,
+}
+
+impl PodArguments {
+    fn rules(&self) -> PodRules {
+        PodRules {
+            assigned_ids: self.assigned_ids,
+            permissions: self.pod_permissions.clone(),
+            service_accounts: self.allowed_service_accounts.clone(),
         }
     }
 }
@@ -305,6 +332,7 @@ async fn work(
             cluster_domain: arguments.cluster_domain.clone(),
             operator_namespace: namespace,
             issuing: arguments.issuing.rules(),
+            pods: arguments.pods.rules(),
         },
         metrics: metrics.clone(),
         clock: Timestamp::now,

@@ -71,7 +71,7 @@ impl About {
             Some("Pod") => self.names.read(name).is_some(),
             Some("StatefulSet") => self.names.has_set(name),
             Some("PersistentVolumeClaim") => {
-                let pod = name.strip_prefix("data-");
+                let pod = name.strip_prefix("data-").or(name.strip_prefix("txlog-"));
                 pod.is_some_and(|pod| self.names.read(pod).is_some())
             }
             Some(kind) => kind == ZkEnsemble::kind(&()) && name == self.ensemble,
@@ -212,6 +212,7 @@ mod tests {
         assert!(covers("StatefulSet", "orders-voter"));
         assert!(covers("StatefulSet", "orders-observer-a"));
         assert!(covers("PersistentVolumeClaim", "data-orders-voter-0"));
+        assert!(covers("PersistentVolumeClaim", "txlog-orders-voter-0"));
         assert!(!covers("StatefulSet", "orders") && !covers("StatefulSet", "orders-observer-z"));
         assert!(!covers("PersistentVolumeClaim", "data-shop-voter-0"));
         assert!(!covers("ZkEnsemble", "orders-voter-4") && !covers("Pod", "orders"));

@@ -117,3 +117,12 @@ are disabled, and each alert with the address of its page.
 {{- end -}}
 {{- $yaml -}}
 {{- end -}}
+
+{{/* Not empty if the cluster assigns the user and groups of pods. */}}
+{{- define "quorate-operator.assignedIds" -}}
+{{- if kindIs "bool" .Values.assignedIds -}}
+{{- if .Values.assignedIds }}true{{ end -}}
+{{- else if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+true
+{{- end -}}
+{{- end -}}

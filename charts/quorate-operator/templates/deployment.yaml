@@ -44,8 +44,10 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if not (include "quorate-operator.assignedIds" .) }}
         runAsUser: 65532
         runAsGroup: 65532
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -70,6 +72,18 @@ spec:
             {{- end }}
             {{- with (.Values.certificates).allowedHostNames }}
             - name: QUORATE_ALLOWED_HOST_NAMES
+              value: {{ join "," . | quote }}
+            {{- end }}
+            {{- if include "quorate-operator.assignedIds" . }}
+            - name: QUORATE_ASSIGNED_IDS
+              value: "true"
+            {{- end }}
+            {{- with (.Values.pods).allow }}
+            - name: QUORATE_POD_PERMISSIONS
+              value: {{ join "," . | quote }}
+            {{- end }}
+            {{- with (.Values.pods).allowedServiceAccounts }}
+            - name: QUORATE_ALLOWED_SERVICE_ACCOUNTS
               value: {{ join "," . | quote }}
             {{- end }}
             - name: QUORATE_POD_NAME

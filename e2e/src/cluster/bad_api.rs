@@ -5,7 +5,6 @@
 //! real one's certificate. Kubelets and the control plane are spared.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,7 +24,7 @@ use tokio::runtime::Runtime;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::cluster::credentials::Credentials;
-use crate::cluster::layout::{API_PORT, HOST_ADDRESS, Layout, Node, POD_NETWORK};
+use crate::cluster::layout::{Layout, Node, addresses};
 use crate::cluster::network;
 use crate::lab::random::Random;
 
@@ -174,7 +173,7 @@ fn redirect(layout: &Layout, node: &Node, action: &str) -> Result<()> {
         action,
         "PREROUTING",
         "-s",
-        POD_NETWORK,
+        addresses().pods,
         "-d",
         API_SERVICE,
         "-p",
@@ -250,7 +249,7 @@ impl Proxy {
     }
 
     async fn pass(&self, request: Request<Incoming>) -> Result<Response<Incoming>> {
-        let address: SocketAddr = format!("{HOST_ADDRESS}:{API_PORT}").parse()?;
+        let address = addresses().api_server();
         let stream = TcpStream::connect(address).await?;
         let name = ServerName::IpAddress(IpAddr::from(address.ip()));
         let stream = TlsConnector::from(self.client.clone())

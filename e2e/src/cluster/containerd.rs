@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow};
 use rustix::fs::statfs;
 use serde_json::json;
 
-use crate::cluster::layout::{Layout, Node};
+use crate::cluster::layout::{Layout, Node, addresses};
 use crate::cluster::processes::Daemon;
 use crate::shell;
 use crate::tools::Tools;
@@ -155,7 +155,7 @@ fn write_cni(layout: &Layout, node: &Node) -> Result<PathBuf> {
                     "type": "host-local",
                     "dataDir": node.root().join("addresses"),
                     "ranges": [[{ "subnet": node.pod_network() }]],
-                    "routes": [{ "dst": "0.0.0.0/0" }],
+                    "routes": [{ "dst": addresses().any }],
                 },
             },
             { "type": "portmap", "capabilities": { "portMappings": true } },

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::cluster::credentials::Credentials;
-use crate::cluster::layout::{API_PORT, HOST_ADDRESS, Layout, SERVICE_NETWORK};
+use crate::cluster::layout::{Layout, addresses};
 use crate::cluster::network;
 use crate::cluster::processes::{self, Daemon};
 use crate::cluster::state::State;
@@ -80,15 +80,21 @@ pub(super) fn api_server(layout: &Layout, tools: &Tools, credentials: &Credentia
         tools.kubernetes.component(API_SERVER),
         vec![
             flag("etcd-servers", etcd_client()),
-            flag("bind-address", HOST_ADDRESS),
-            flag("advertise-address", HOST_ADDRESS),
-            flag("secure-port", API_PORT),
+            flag("bind-address", addresses().host),
+            flag("advertise-address", addresses().host),
+            flag("secure-port", addresses().api_server().port()),
             flag("cert-dir", credentials.certificates().display()),
             flag("token-auth-file", credentials.tokens().display()),
             flag("authorization-mode", "Node,RBAC"),
             flag("enable-admission-plugins", "NodeRestriction"),
+            // For the imitation of OpenShift's assigned ids.
+            flag("feature-gates", "MutatingAdmissionPolicy=true"),
+            flag(
+                "runtime-config",
+                "admissionregistration.k8s.io/v1beta1=true",
+            ),
             flag("allow-privileged", true),
-            flag("service-cluster-ip-range", SERVICE_NETWORK),
+            flag("service-cluster-ip-range", addresses().services),
             flag(
                 "service-account-issuer",
                 "https://kubernetes.default.svc.cluster.local",

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cluster::layout::{API_PORT, HOST_ADDRESS, Layout, Node};
+use crate::cluster::layout::{Layout, Node, addresses};
 use crate::shell;
 
 const TOKEN_BYTES: usize = 24;
@@ -117,7 +117,7 @@ impl Credentials {
             "apiVersion": "v1",
             "kind": "Config",
             "clusters": [{ "name": cluster, "cluster": {
-                "server": format!("https://{HOST_ADDRESS}:{API_PORT}"),
+                "server": format!("https://{}", addresses().api_server()),
                 "certificate-authority": self.authority(),
             }}],
             "users": [{ "name": user, "user": { "token": token } }],

@@ -2,13 +2,14 @@
 //! it needs no image and no Service.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::Result;
 
 use crate::cluster::control_plane::daemon;
 use crate::cluster::credentials::Credentials;
-use crate::cluster::layout::{HOST_ADDRESS, Layout};
+use crate::cluster::layout::{Layout, addresses};
 use crate::cluster::processes::Daemon;
 use crate::tools::Tools;
 
@@ -28,13 +29,15 @@ const DENIAL_TTL_SECONDS: u32 = 1;
 pub(super) fn server(layout: &Layout, tools: &Tools, credentials: &Credentials) -> Result<Daemon> {
     let corefile = layout.state().join("Corefile");
     let kubeconfig = credentials.control_plane();
+    let host = addresses().host;
+    let ready = SocketAddr::new(host, 8181);
     fs::write(
         &corefile,
         format!(
             "{CLUSTER_DOMAIN} in-addr.arpa {{\n\
-         \x20   bind {HOST_ADDRESS}\n\
+         \x20   bind {host}\n\
          \x20   errors\n\
-         \x20   ready {HOST_ADDRESS}:8181\n\
+         \x20   ready {ready}\n\
          \x20   cache {TTL_SECONDS} {{\n\
          \x20       denial 1024 {DENIAL_TTL_SECONDS}\n\
          \x20   }}\n\
@@ -61,6 +64,6 @@ pub(super) fn server(layout: &Layout, tools: &Tools, credentials: &Credentials) 
 /// When it cannot be written.
 pub(super) fn resolver_file(layout: &Layout) -> Result<PathBuf> {
     let path = layout.state().join("resolv.conf");
-    fs::write(&path, format!("nameserver {HOST_ADDRESS}\n"))?;
+    fs::write(&path, format!("nameserver {}\n", addresses().host))?;
     Ok(path)
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::cluster::control_plane::{NODE_GRACE_SECONDS, flag};
 use crate::cluster::credentials::Credentials;
 use crate::cluster::dns::{self, CLUSTER_DOMAIN};
-use crate::cluster::layout::{HOST_ADDRESS, Layout, Node, POD_NETWORK};
+use crate::cluster::layout::{Layout, Node, addresses};
 use crate::cluster::processes::Daemon;
 use crate::tools::Tools;
 
@@ -63,7 +63,7 @@ fn configuration(layout: &Layout, node: &Node) -> Result<serde_json::Value> {
         "authorization": { "mode": "AlwaysAllow" },
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": format!("/{}", node.cgroup()),
-        "clusterDNS": [HOST_ADDRESS],
+        "clusterDNS": [addresses().host],
         "clusterDomain": CLUSTER_DOMAIN,
         "containerRuntimeEndpoint": socket,
         "enforceNodeAllocatable": [],
@@ -95,7 +95,7 @@ pub(super) fn proxy(
             flag("kubeconfig", credentials.proxy().display()),
             flag("hostname-override", &node.name),
             flag("proxy-mode", "iptables"),
-            flag("cluster-cidr", POD_NETWORK),
+            flag("cluster-cidr", addresses().pods),
             flag("conntrack-max-per-core", 0),
             flag("conntrack-tcp-timeout-established", 0),
             flag("conntrack-tcp-timeout-close-wait", 0),

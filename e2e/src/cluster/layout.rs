@@ -1,5 +1,6 @@
 //! Names, addresses and paths of a cluster: what every other file here agrees on.
 
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
@@ -9,20 +10,57 @@ use crate::cache;
 /// How many nodes there are, each in a zone of its own.
 pub const NODE_COUNT: u8 = 3;
 
-/// The host's address on the bridge: the API server, etcd's client and the name server.
-pub const HOST_ADDRESS: &str = "172.30.0.1";
+/// Set to any value, it makes a cluster that has only IPv6.
+const IPV6: &str = "QUORATE_E2E_IPV6";
 
-/// The bridge's network, as a suffix of an address.
-pub const BRIDGE_PREFIX: u8 = 24;
+/// The API server's port on [`Addresses::host`].
+const API_PORT: u16 = 6443;
 
-/// All pods; each node has a /24 of it.
-pub const POD_NETWORK: &str = "10.244.0.0/16";
+/// The addresses of a cluster in one IP family.
+#[derive(Debug, Clone, Copy)]
+pub struct Addresses {
+    /// The host's address on the bridge, with the API server and the name server.
+    pub host: IpAddr,
+    /// The prefix length of the bridge's network.
+    pub bridge_prefix: u8,
+    /// The network of all pods.
+    pub pods: &'static str,
+    /// The network of Services.
+    pub services: &'static str,
+    /// The destination of a default route.
+    pub any: &'static str,
+    /// The program for firewall rules.
+    pub iptables: &'static str,
+}
 
-/// The addresses of Services.
-pub const SERVICE_NETWORK: &str = "10.96.0.0/16";
+/// The addresses of the family that the environment selects.
+pub fn addresses() -> Addresses {
+    match std::env::var_os(IPV6) {
+        None => Addresses {
+            host: [172, 30, 0, 1].into(),
+            bridge_prefix: 24,
+            pods: "10.244.0.0/16",
+            services: "10.96.0.0/16",
+            any: "0.0.0.0/0",
+            iptables: "iptables",
+        },
+        Some(_) => Addresses {
+            host: [0xfd51_u16, 0x30, 0, 0, 0, 0, 0, 1].into(),
+            bridge_prefix: 64,
+            pods: "fd51:244::/48",
+            services: "fd51:96::/112",
+            any: "::/0",
+            iptables: "ip6tables",
+        },
+    }
+}
 
-/// The API server's port on [`HOST_ADDRESS`].
-pub const API_PORT: u16 = 6443;
+impl Addresses {
+    /// The address of the API server.
+    pub fn api_server(&self) -> SocketAddr {
+        SocketAddr::new(self.host, API_PORT)
+    }
+}
 
 /// The longest path that fits a Unix socket's address, less the longest name that a kubelet adds.
 const KUBELET_ROOT_MAX_BYTES: usize = 107 - "/pod-resources/1234567890.sock".len();
@@ -155,14 +193,17 @@ impl Layout {
 }
 
 impl Node {
-    /// The node's address on the bridge.
+    /// The node's address on the bridge: the host's, with its number as a further digit.
     pub fn address(&self) -> String {
-        format!("172.30.0.{}", 10 + self.number)
+        format!("{}{}", addresses().host, self.number)
     }
 
     /// The node's part of the pod network.
     pub fn pod_network(&self) -> String {
-        format!("10.244.{}.0/24", self.number)
+        match addresses().host {
+            IpAddr::V4(_) => format!("10.244.{}.0/24", self.number),
+            IpAddr::V6(_) => format!("fd51:244:0:{}::/64", self.number),
+        }
     }
 
     /// The node's zone.

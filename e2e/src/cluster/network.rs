@@ -7,7 +7,7 @@
 //!     `-- cable -- node3  172.30.0.13   pods 10.244.3.0/24
 //! ```
 //!
-//! Plain routes join the pod networks. All traffic stays in addresses that exist only here. A
+//! With `QUORATE_E2E_IPV6`, all addresses are IPv6 ones instead. Plain routes join the pod networks. All traffic stays in addresses that exist only here. A
 //! partition is real: the cable of a node goes down, or packets are dropped in its namespace.
 
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::cluster::layout::{BRIDGE_PREFIX, HOST_ADDRESS, Layout, Node, SERVICE_NETWORK};
+use crate::cluster::layout::{Layout, Node, addresses};
 use crate::shell;
 
 /// Builds the network.
@@ -24,18 +24,13 @@ use crate::shell;
 /// When a part cannot be made, for example because another cluster's bridge has the addresses.
 pub fn create(layout: &Layout) -> Result<()> {
     let bridge = layout.bridge();
-    let addresses = shell::call("ip", &["-brief", "address", "show", "to", HOST_ADDRESS])?;
-    if let Some(holder) = addresses.split_whitespace().next() {
-        bail!("{holder} has the address {HOST_ADDRESS} already; take that cluster down first");
+    let host = addresses().host.to_string();
+    let holders = shell::call("ip", &["-brief", "address", "show", "to", &host])?;
+    if let Some(holder) = holders.split_whitespace().next() {
+        bail!("{holder} has the address {host} already; take that cluster down first");
     }
     ip(&["link", "add", &bridge, "type", "bridge"])?;
-    ip(&[
-        "address",
-        "add",
-        &format!("{HOST_ADDRESS}/{BRIDGE_PREFIX}"),
-        "dev",
-        &bridge,
-    ])?;
+    add_address(&host, &bridge, ip)?;
     ip(&["link", "set", &bridge, "up"])?;
     firewall(layout, "-I")?;
     let nodes = layout.nodes();
@@ -60,7 +55,13 @@ pub fn create(layout: &Layout) -> Result<()> {
     }
     // The host reaches Services through the first node, whose kube-proxy masquerades for it.
     let first = layout.node(1)?;
-    ip(&["route", "add", SERVICE_NETWORK, "via", &first.address()])
+    ip(&[
+        "route",
+        "add",
+        addresses().services,
+        "via",
+        &first.address(),
+    ])
 }
 
 fn create_node(layout: &Layout, node: &Node) -> Result<()> {
@@ -70,15 +71,26 @@ fn create_node(layout: &Layout, node: &Node) -> Result<()> {
         "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
     ])?;
     ip(&["link", "set", &cable, "master", &layout.bridge(), "up"])?;
-    let address = format!("{}/{BRIDGE_PREFIX}", node.address());
     inside(node, &["ip", "link", "set", "lo", "up"])?;
-    inside(node, &["ip", "address", "add", &address, "dev", "eth0"])?;
+    add_address(&node.address(), "eth0", |words| {
+        inside(node, &[&["ip"], words].concat())
+    })?;
     inside(node, &["ip", "link", "set", "eth0", "up"])?;
-    inside(
-        node,
-        &["ip", "route", "add", "default", "via", HOST_ADDRESS],
-    )?;
-    inside(node, &["sysctl", "-qw", "net.ipv4.ip_forward=1"])
+    let (host, any) = (addresses().host, addresses().any);
+    inside(node, &["ip", "route", "add", any, "via", &host.to_string()])?;
+    let forwarding = match host.is_ipv6() {
+        true => "net.ipv6.conf.all.forwarding=1",
+        false => "net.ipv4.ip_forward=1",
+    };
+    inside(node, &["sysctl", "-qw", forwarding])
+}
+
+/// An IPv6 address could not be bound until its duplicate address detection has ended.
+fn add_address(address: &str, device: &str, ip: impl Fn(&[&str]) -> Result<()>) -> Result<()> {
+    let address = format!("{address}/{}", addresses().bridge_prefix);
+    let mut words = vec!["address", "add", &address, "dev", device];
+    words.extend(addresses().host.is_ipv6().then_some("nodad"));
+    ip(&words)
 }
 
 /// Undoes what [`create`] did, as far as it is there. Processes in the namespaces must be gone.
@@ -193,7 +205,7 @@ fn has_link(name: &str) -> bool {
 fn firewall(layout: &Layout, action: &str) -> Result<()> {
     let bridge = layout.bridge();
     let rule = ["FORWARD", "-i", &bridge, "-o", &bridge, "-j", "ACCEPT"];
-    let iptables = shell::find("iptables").context("no iptables")?;
+    let iptables = shell::find(addresses().iptables).context("no iptables")?;
     shell::run(Command::new(iptables).args(["-w", action]).args(rule))?;
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! Both tools are brought by the harness; what cannot be brought makes the tests fail.
 
+mod argocd;
 mod chart;
 mod dashboards;
 mod pages;

@@ -1,19 +1,23 @@
 //! Files for settings that name one: a Secret or a ConfigMap in the pods of the servers.
 
-use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, SecretVolumeSource};
+use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, EmptyDirVolumeSource, SecretVolumeSource};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// A volume of the pods with the files of a Secret or a ConfigMap in the ensemble's namespace.
+/// The end of the names of Secrets that pods of servers may read.
+pub const FILES_SUFFIX: &str = "-quorate-files";
+
+/// A volume of the pods: a Secret or a ConfigMap in the ensemble's namespace, or an empty directory.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new(
-        "has(self.secret) != has(self.configMap) && (!has(self.secret) || has(self.secret.secretName)) && \
+        "(has(self.emptyDir) ? !has(self.secret) && !has(self.configMap) : has(self.secret) != has(self.configMap)) && \
+         (!has(self.secret) || has(self.secret.secretName)) && \
          (!has(self.configMap) || (has(self.configMap.name) && size(self.configMap.name) > 0))"
     ).message(
-        "a volume of the template must be either a Secret or a ConfigMap: write secret: {secretName: NAME} or \
-         configMap: {name: NAME}"
+        "a volume of the template must be either a Secret or a ConfigMap, or an empty directory: write secret: \
+         {secretName: NAME}, configMap: {name: NAME} or emptyDir: {}"
     ),
     // Whoever may create ensembles may not read every Secret, and whoever keeps one agrees by its name.
     // No Secret that the operator makes ends so.
@@ -42,9 +46,12 @@ pub struct FileVolume {
     /// A ConfigMap, e.g. `{name: collector-ca}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map: Option<ConfigMapVolumeSource>,
+    /// An empty directory for sidecars and init containers, e.g. `{sizeLimit: 100Mi}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty_dir: Option<EmptyDirVolumeSource>,
 }
 
-/// Where a volume is mounted, read-only.
+/// Where a volume is mounted.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FileMount {

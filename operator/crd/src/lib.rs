@@ -7,6 +7,11 @@
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
 )]
+mod auth;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
 mod backup;
 #[expect(
     unreachable_pub,
@@ -14,6 +19,16 @@ mod backup;
 )]
 mod bootstrap;
 mod chart_schema;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
+mod client_service;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
+mod containers;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
@@ -69,10 +84,13 @@ mod tls;
 )]
 mod updates;
 
+pub use auth::Auth;
 pub use backup::{BACKUP_SUFFIX, Backup, BackupStatus, BackupVolume};
 pub use bootstrap::{Bootstrap, FromBackup};
 pub use chart_schema::chart_schema;
-pub use files::{FileMount, FileVolume};
+pub use client_service::ClientService;
+pub use containers::{ExtraContainer, Variable, VariableSource};
+pub use files::{FILES_SUFFIX, FileMount, FileVolume};
 pub use listeners::{Listener, ListenerServers, ListenerTls, ListenerType};
 pub use manifest::{crd, crd_yaml};
 pub use migration::{
@@ -94,8 +112,8 @@ pub use status::{
     ObserverZoneStatus, Operation, VoterCounts, WorkingOperator, ZkEnsembleStatus, condition_type,
     operation_type,
 };
-pub use template::Template;
-pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, Tls};
+pub use template::{PodIds, Template};
+pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, PeerTlsPhase, Tls};
 pub use updates::{Day, Updates, Window};
 
 /// Label with the name of the ensemble that an object belongs to.

@@ -17,11 +17,16 @@ rule. The message says what to write.
 ";
 
 /// Fields that are Kubernetes' own, with the names of their types there.
-const OF_KUBERNETES: [(&str, &str); 4] = [
+const OF_KUBERNETES: [(&str, &str); 9] = [
     ("affinity", "Affinity"),
     ("tolerations", "Toleration"),
     ("secret", "SecretVolumeSource"),
     ("configMap", "ConfigMapVolumeSource"),
+    ("emptyDir", "EmptyDirVolumeSource"),
+    ("secretKeyRef", "SecretKeySelector"),
+    ("configMapKeyRef", "ConfigMapKeySelector"),
+    ("fieldRef", "ObjectFieldSelector"),
+    ("topologySpreadConstraints", "TopologySpreadConstraint"),
 ];
 
 /// Keywords of a schema that limit a value, and what they limit.

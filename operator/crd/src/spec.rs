@@ -10,8 +10,10 @@ use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::auth::Auth;
 use super::backup::Backup;
 use super::bootstrap::Bootstrap;
+use super::client_service::ClientService;
 use super::listeners::Listener;
 use super::migration::Migration;
 use super::network::NetworkAccess;
@@ -19,7 +21,7 @@ use super::observers::Observers;
 use super::quantities;
 use super::settings::config_schema;
 use super::status::ZkEnsembleStatus;
-use super::template::Template;
+use super::template::{Template, annotations_schema, labels_schema};
 use super::tls::Tls;
 use super::updates::Updates;
 
@@ -119,15 +121,16 @@ use super::updates::Updates;
     validation = Rule::new(
         "(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) ? \
          self.spec.tls.peer.mode : 'Disabled') == (has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && \
-         has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled')"
+         has(oldSelf.spec.tls.peer.mode) ? oldSelf.spec.tls.peer.mode : 'Disabled') || \
+         (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled')"
     ).message(
-        "tls.peer.mode cannot be changed, because servers with and without TLS cannot talk to each other \
-         during the restarts; set it back to its old value, or create a new ZkEnsemble with the other mode \
-         and move the data"
+        "tls.peer.mode cannot be changed unless status.peerTls is Disabled, because TLS between servers cannot be \
+         turned off; set it back to its old value. If the status lacks that field, wait for the operator or upgrade it"
     ),
     validation = Rule::new(
         "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || \
          self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || \
+         (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || \
          ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == \
          (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && \
          has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && \
@@ -182,6 +185,14 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
 
+    /// Users and the super user. None by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth: Option<Auth>,
+
+    /// Additions to the Service `NAME-client`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_service: Option<ClientService>,
+
     /// Additional Services for clients, beside `NAME-client`. None by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
@@ -226,6 +237,12 @@ pub struct ZkEnsembleSpec {
 /// The voters of an ensemble.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("has(self.logStorage) == has(oldSelf.logStorage)").message(
+        "voters.logStorage cannot be added or removed, because the log stays on its volume; set it back, or create a \
+         new ZkEnsemble and move the data"
+    )
+)]
 pub struct Voters {
     /// Number of voters: 1, 3, 5 or 7. Three voters survive the failure of one, five of two, seven of three. A
     /// change adds or removes voters one at a time, and keeps the volumes of removed voters.
@@ -240,6 +257,11 @@ pub struct Voters {
 
     /// The volume of each voter.
     pub storage: Storage,
+
+    /// A second volume of each voter, for the transaction log. It can only be chosen when the ensemble is created.
+    /// By default the log is on the first volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_storage: Option<Storage>,
 
     /// CPU and memory of each voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -348,6 +370,16 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
+
+    /// Labels that the operator adds to the claims once they exist. It removes none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "labels_schema")]
+    pub labels: BTreeMap<String, String>,
+
+    /// Annotations that it adds likewise. Those of `kubernetes.io` control the binding of volumes, and are refused.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "annotations_schema")]
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// CPU and memory, as in a pod.

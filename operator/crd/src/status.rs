@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::Recovery;
 use super::backup::BackupStatus;
 use super::migration::MigrationStatus;
+use super::tls::PeerTlsPhase;
 
 /// The types of the conditions; all but those of certificates and of the backup are always present.
 pub mod condition_type {
@@ -70,12 +71,18 @@ pub mod operation_type {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ZkEnsembleStatus {
-    /// Generation of the spec that this status describes.
+    /// Generation of the spec that this status describes; -1 until an operator has seen the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Id of the ensemble, set once. The servers store it on their disks, and refuse to start with another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ensemble_id: Option<String>,
+    /// Whether the cluster assigns the user and groups of the pods. It is set once, with the id of the ensemble.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub assigned_ids: bool,
+    /// The phase of TLS between servers that the operator has configured: Disabled, Accept, Prefer or Require.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_tls: Option<PeerTlsPhase>,
     /// The operator that manages the ensemble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<WorkingOperator>,

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Affinity, LocalObjectReference, Toleration};
+use k8s_openapi::api::core::v1::{
+    Affinity, LocalObjectReference, Toleration, TopologySpreadConstraint,
+};
 use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use super::containers::{ExtraContainer, Variable};
 use super::files::{FileMount, FileVolume};
 
 /// Additions to the pods of the voters or of the observers. A change restarts them one at a time.
@@ -64,25 +67,76 @@ pub struct Template {
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub volumes: Vec<FileVolume>,
-    /// Where these volumes are mounted.
+    /// Where the server has these volumes, read-only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["mountPath"]))]
     pub volume_mounts: Vec<FileMount>,
+    /// Environment variables of the server. Its settings belong into `spec.config`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub env: Vec<Variable>,
+    /// Containers beside the server. They need `containers` in `pods.allow` of the operator's chart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 4))]
+    pub sidecars: Vec<ExtraContainer>,
+    /// Containers that run to their end before the server starts. They need the same permission.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 4))]
+    pub init_containers: Vec<ExtraContainer>,
+    /// The user and groups of the pods. They need `securityContext` in `pods.allow` of the operator's chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security_context: Option<PodIds>,
+    /// The service account of the pods, which `pods.allowedServiceAccounts` of the operator's chart must list. Its token is
+    /// not mounted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub service_account_name: Option<String>,
+    /// Each replaces the operator's constraint with the same `topologyKey`. Without a `labelSelector`, it selects the
+    /// servers of this template.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
+    /// How long a pod may take to stop. The server needs five seconds to transfer its leadership. Defaults to 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 10, max = 600))]
+    pub termination_grace_period_seconds: Option<i32>,
+}
+
+/// The user and groups of a pod. Each defaults to 65532, or to the id that the cluster assigns.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodIds {
+    /// The user of the containers. It cannot be root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub run_as_user: Option<i32>,
+    /// Their primary group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub run_as_group: Option<i32>,
+    /// The group that owns the volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub fs_group: Option<i32>,
+    /// Further groups. None by default.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub supplemental_groups: Vec<i32>,
 }
 
 /// Keys that the operator or Kubernetes set themselves.
 fn keys_rule() -> serde_json::Value {
     serde_json::json!([{
-        "rule": "self.all(key, !key.startsWith('quorate.dev/') && \
-                 !key.startsWith('app.kubernetes.io/'))",
-        "message": "template cannot set labels and annotations of quorate.dev and app.kubernetes.io, because \
-                    the operator finds its pods by them; use another prefix",
+        "rule": "self.all(key, !key.startsWith('quorate.dev/') && !(key in ['app.kubernetes.io/name', \
+                 'app.kubernetes.io/instance', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))",
+        "message": "labels and annotations cannot be of quorate.dev, or name, instance, component or managed-by of \
+                    app.kubernetes.io, because the operator sets those; use another prefix",
     }])
 }
 
-fn labels_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn labels_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 32,
@@ -91,7 +145,7 @@ fn labels_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-fn annotations_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn annotations_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 32,

@@ -120,8 +120,8 @@ pub enum ClientTlsMode {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerTls {
-    /// Disabled, or Require: servers only accept each other with a certificate. It cannot be changed after the
-    /// ensemble was created.
+    /// Disabled, or Require: servers only accept each other with a certificate. Turning it on later restarts
+    /// each server three times. It cannot be turned off.
     #[serde(default)]
     pub mode: PeerTlsMode,
 }
@@ -134,4 +134,27 @@ pub enum PeerTlsMode {
     Disabled,
     /// With TLS only.
     Require,
+}
+
+/// The phases in which TLS between servers is turned on. Servers in adjacent phases can connect to each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum PeerTlsPhase {
+    /// Servers neither use nor accept TLS.
+    #[default]
+    Disabled,
+    /// They connect without TLS, and accept both.
+    Accept,
+    /// They connect with TLS, and accept both.
+    Prefer,
+    /// They use and accept only TLS.
+    Require,
+}
+
+impl From<PeerTlsMode> for PeerTlsPhase {
+    fn from(mode: PeerTlsMode) -> Self {
+        match mode {
+            PeerTlsMode::Disabled => Self::Disabled,
+            PeerTlsMode::Require => Self::Require,
+        }
+    }
 }

@@ -1,8 +1,10 @@
 //! From a `ValidatedEnsemble` to the objects that run it. Pure: no clock, no cluster, no defaults
 //! that the API server would have to fill in differently next time.
 
+mod auth;
 mod backup;
 mod config_map;
+mod containers;
 mod files;
 mod fingerprint;
 mod known_settings;
@@ -41,7 +43,9 @@ pub(super) use tls::{SECURE_CLIENT, client_ports};
 pub use zones::Zones;
 
 use super::membership::Membership;
+use super::observe::ServerSet;
 use super::validate::ValidatedEnsemble;
+use crate::quantity::Size;
 
 /// Annotation of the StatefulSet with the fingerprint of the pod template that was asked for.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
@@ -84,6 +88,8 @@ pub struct Resources {
 pub struct Claims {
     /// The size of those that it makes. It cannot be changed in a StatefulSet that is there.
     pub size: Quantity,
+    /// The same for the separate log volumes.
+    pub log_size: Option<Quantity>,
     /// What becomes of all of them when it is deleted.
     pub when_deleted: Retention,
 }
@@ -92,8 +98,20 @@ impl Claims {
     /// As the spec has it.
     pub fn wanted(ensemble: &ValidatedEnsemble) -> Self {
         Self {
-            size: ensemble.storage_size.quantity().clone(),
+            size: ensemble.storage.size.quantity().clone(),
+            log_size: (ensemble.log_storage.as_ref()).map(|log| log.size.quantity().clone()),
             when_deleted: ensemble.volumes.when_deleted,
+        }
+    }
+
+    /// With the sizes of an existing StatefulSet, which are immutable.
+    pub fn of_set(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>) -> Self {
+        let wanted = Self::wanted(ensemble);
+        let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
+        Self {
+            size: (set.and_then(|set| quantity(&set.claim_size))).unwrap_or(wanted.size),
+            log_size: (set.and_then(|set| quantity(&set.log_claim_size))).or(wanted.log_size),
+            when_deleted: wanted.when_deleted,
         }
     }
 }

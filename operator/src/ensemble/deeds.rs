@@ -173,6 +173,13 @@ impl Deeds {
             self.is_unnoted |= refusal.is_some();
             self.applied.refusals.extend(refusal);
         }
+        let volumes = found.observed.all_volumes(ensemble);
+        let unlabelled: Vec<_> = volumes.filter(|(_, v, _)| v.lacks_metadata).collect();
+        for (_, volume, spec) in unlabelled {
+            let (client, namespace) = (&context.client, &ensemble.namespace);
+            let refusal = retained::add_metadata(client, namespace, &volume.claim, spec).await?;
+            self.applied.refusals.extend(refusal);
+        }
         Ok(())
     }
 

@@ -53,6 +53,7 @@ use super::validate::ValidatedEnsemble;
 use super::validate::backup::BACKUP_ID;
 use super::validate::observers::ObserverGroup;
 use super::validate::tls::CertificateSource;
+use super::validate::volumes::VolumeSpec;
 use crate::members::{MemberReport, Members};
 
 /// Label of nodes, and with newer Kubernetes of pods, that names their zone.
@@ -67,6 +68,8 @@ pub struct Observed {
     pub voters: BTreeMap<u8, ServerPod>,
     /// Volumes of voters by server id.
     pub volumes: BTreeMap<u8, ServerVolume>,
+    /// Their separate log volumes.
+    pub log_volumes: BTreeMap<u8, ServerVolume>,
     /// Claims of voters that are being deleted.
     pub leaving_claims: Vec<String>,
     /// The observers by zone: of all that are wanted, and of others that have pods still.
@@ -136,7 +139,7 @@ pub async fn cluster<M: Members>(
     members: &M,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Observed, ReconcileError> {
-    let (sets, pods, others, services, budgets, policies, volumes, secrets) = futures::try_join!(
+    let (sets, pods, others, services, budgets, policies, volumes, (of_tls, certificates)) = futures::try_join!(
         server_sets(client, ensemble),
         list::<Pod>(client, ensemble, "list the pods"),
         other_objects(client, ensemble),
@@ -147,14 +150,10 @@ pub async fn cluster<M: Members>(
         certificates(client, ensemble),
     )?;
     let mut found = Found::default();
-    let (others_of_tls, certificates) = secrets;
-    for (what, metadata) in others.into_iter().chain(others_of_tls) {
+    for (what, metadata) in others.into_iter().chain(of_tls) {
         found.note(what, metadata, ensemble);
     }
-    let set_of = |name: &str| {
-        let mut sets = sets.iter();
-        sets.find(|set| set.metadata.name.as_deref() == Some(name))
-    };
+    let set_of = |name: &str| sets.iter().find(|set| set.name_any() == name);
     let ours = |found: &mut Found, name: &str| {
         let set = set_of(name);
         let what = format!("StatefulSet {name}");
@@ -191,6 +190,7 @@ pub async fn cluster<M: Members>(
         voter_set,
         voters,
         volumes: volumes.volumes,
+        log_volumes: volumes.logs,
         leaving_claims: volumes.leaving,
         observers,
         backup,
@@ -272,13 +272,24 @@ impl Observed {
             .map(|(id, pod)| (*id, pod))
     }
 
+    /// The data volumes and then the log volumes, each with its server id and its part of the spec.
+    pub fn all_volumes<'a>(
+        &'a self,
+        ensemble: &'a ValidatedEnsemble,
+    ) -> impl Iterator<Item = (u8, &'a ServerVolume, &'a VolumeSpec)> {
+        let by_spec = ensemble
+            .volume_specs()
+            .zip([&self.volumes, &self.log_volumes]);
+        by_spec.flat_map(|(spec, volumes)| volumes.iter().map(move |(id, v)| (*id, v, spec)))
+    }
+
     /// Whether nothing of the voters is there.
     pub fn is_new(&self) -> bool {
         self.voter_set.is_none() && self.voters.is_empty()
     }
 
-    /// The same, with the one whose files are backed up.
-    fn all(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
+    /// All pods, including that of the backup.
+    pub fn all(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
         let backup = self.backup.pod.iter().map(|pod| (BACKUP_ID, pod));
         self.servers().chain(backup)
     }

@@ -15,6 +15,7 @@ mod data;
 mod formation;
 mod migration;
 mod observers;
+mod peer_tls;
 mod quorum;
 mod recovery;
 mod replace;
@@ -28,7 +29,7 @@ mod volumes;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, Recovery};
+use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery};
 
 pub(crate) use formation::Forming;
 pub(crate) use observers::Observers;
@@ -80,6 +81,8 @@ pub struct Plan {
     pub recovery: Option<Recovery>,
     /// How far the migration is, to be recorded likewise.
     pub migration: Option<MigrationStatus>,
+    /// The phase of TLS between servers, to be recorded likewise.
+    pub peer_tls: PeerTlsPhase,
     /// Number of pods of voters.
     pub voter_replicas: u8,
     /// What the StatefulSet of the voters says about their volumes.
@@ -102,6 +105,7 @@ pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -
     if let Some(spec) = ensemble.migrating() {
         return migration::plan(ensemble, spec, observed, now);
     }
+    let ensemble = &*peer_tls::advanced(ensemble, observed);
     let config_hashes = settings::config_hashes(ensemble, observed);
     let template =
         |servers: Servers<'_>| build::template_fingerprint(ensemble, servers, &config_hashes);
@@ -158,8 +162,7 @@ fn plan_towards(
     } else {
         // Nobody waits for a volume.
         let step = choose_step(form, restart, &rollout, &scale).or(volumes.step);
-        let step = recovery.step.or(step);
-        step.filter(|step| !is_held(step, &settings, hold.is_some()))
+        (recovery.step.or(step)).filter(|step| !is_held(step, &settings, hold.is_some()))
     };
     let facts = conditions::Facts {
         ensemble,
@@ -188,6 +191,7 @@ fn plan_towards(
         },
         recovery: recovery.record,
         migration: None,
+        peer_tls: ensemble.tls.peer_phase,
         members: quorum.members,
         voter_replicas: scale.voter_replicas,
         claims: volumes.claims,

@@ -39,10 +39,17 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
     let knows = |set: &&ServerSet| !set.terminating && set.update_revision.is_some();
     let voters = observed.voter_set.as_ref().filter(knows).and_then(|set| {
         let id = (1..=set.voter_replicas).find(|id| !observed.voters.contains_key(id))?;
+        let pod = ensemble.pod_of(id);
+        let mut claims = ensemble.volume_specs().map(|spec| spec.claim_of(&pod));
+        let claim = claims.find(|name| {
+            observed
+                .all_volumes(ensemble)
+                .all(|(_, v, _)| v.claim != *name)
+        });
         Some(Wanted {
             set: ensemble.voter_set_name(),
-            pod: ensemble.pod_of(id),
-            claim: (!observed.volumes.contains_key(&id)).then(|| ensemble.claim_of(id)),
+            pod: pod.clone(),
+            claim,
         })
     });
     let observers = ensemble.observers.groups.iter().filter_map(|group| {

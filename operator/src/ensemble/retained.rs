@@ -17,6 +17,7 @@ use super::merge_patch::merge_patch;
 use super::observe::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, Origin, ServerVolume};
 use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
+use super::validate::volumes::VolumeSpec;
 
 /// Longest line of a member that is taken over, bytes.
 const LINE_LEN_MAX: usize = 1024;
@@ -36,7 +37,8 @@ pub(super) fn take_over(
     observed: &Observed,
 ) -> Result<ValidatedEnsemble, Hindrance> {
     // What belongs to a StatefulSet that is gone goes as well, as soon as Kubernetes comes to it.
-    let owned = observed.volumes.values().filter(|volume| volume.owned);
+    let all = (observed.volumes.values()).chain(observed.log_volumes.values());
+    let owned = all.filter(|volume| volume.owned);
     let owned = owned.filter(|_| observed.voter_set.is_none());
     let leaving = observed.leaving_claims.iter();
     let leaving: Vec<&str> = leaving
@@ -215,6 +217,23 @@ pub(super) async fn note(
     let patch =
         serde_json::json!({ "metadata": { "resourceVersion": version, "annotations": notes } });
     merge_patch(&api, claim, patch, "annotate the claim of a volume").await
+}
+
+/// Adds the labels and annotations of the spec to a claim. The claim template of a StatefulSet is immutable.
+///
+/// # Errors
+///
+/// When the API server does not answer.
+pub(super) async fn add_metadata(
+    client: &Client,
+    namespace: &str,
+    claim: &str,
+    spec: &VolumeSpec,
+) -> Result<Option<Refusal>, ReconcileError> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    let (labels, annotations) = (&spec.labels, &spec.annotations);
+    let patch = serde_json::json!({ "metadata": { "labels": labels, "annotations": annotations } });
+    merge_patch(&api, claim, patch, "label the claim of a volume").await
 }
 
 #[cfg(test)]

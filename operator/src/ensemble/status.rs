@@ -33,6 +33,8 @@ pub fn latch(
 ) -> ZkEnsembleStatus {
     ZkEnsembleStatus {
         ensemble_id: Some(ensemble.ensemble_id.clone()),
+        assigned_ids: ensemble.assigned_ids,
+        peer_tls: Some(plan.peer_tls),
         formation: Some(plan.formation.clone()),
         membership: plan.formation.complete.then(|| plan.members.to_record()),
         recovery: plan.recovery.clone(),
@@ -214,6 +216,26 @@ pub fn refusal(
 /// When the API server refuses it, also because somebody changed the object meanwhile, or does not
 /// answer.
 pub async fn write(
+    client: &Client,
+    object: &ZkEnsemble,
+    namespace: &str,
+    name: &str,
+    status: &ZkEnsembleStatus,
+) -> Result<Option<ZkEnsemble>, ReconcileError> {
+    match patch(client, object, namespace, name, status).await {
+        // An older CRD has no such field. It needs none, because it allows no change of `tls.peer.mode`.
+        Err(error) if error.is_of_older_crd() && status.peer_tls.is_some() => {
+            let status = ZkEnsembleStatus {
+                peer_tls: None,
+                ..status.clone()
+            };
+            patch(client, object, namespace, name, &status).await
+        }
+        written => written,
+    }
+}
+
+async fn patch(
     client: &Client,
     object: &ZkEnsemble,
     namespace: &str,

@@ -12,19 +12,20 @@ pub mod migration;
 mod names;
 mod network;
 pub mod observers;
+pub mod pods;
 pub mod tls;
+pub mod volumes;
 pub mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::SignedDuration;
 use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
-    ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
+    Auth, ClientService, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
     RESTARTED_AT_ANNOTATION, Recovery, Resources, Spread, Template, Volumes, Voters, ZkEnsemble,
     ZkEnsembleSpec, ZkEnsembleStatus, is_owned, setting,
 };
@@ -33,15 +34,16 @@ use self::backup::{BackupSpec, Origin};
 pub use self::invalid::InvalidSpec;
 use self::issuing::{Forbidden, IssuingRules};
 use self::migration::MigrationSpec;
-pub(super) use self::names::DATA_VOLUME;
 use self::observers::ObserverSpec;
+use self::pods::PodRules;
 use self::tls::TlsSpec;
+use self::volumes::VolumeSpec;
+pub(super) use self::volumes::{DATA_VOLUME, LOG_VOLUME};
 use self::windows::UpdateTimes;
 use super::error::ReconcileError;
 use super::membership::Membership;
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
-use crate::quantity::Size;
 
 /// Longest name of an ensemble, see the rule of the CRD.
 const NAME_LEN_MAX: usize = 30;
@@ -62,6 +64,8 @@ pub struct Defaults {
     pub operator_namespace: String,
     /// What ensembles may ask issuers for.
     pub issuing: IssuingRules,
+    /// The rules for pods.
+    pub pods: PodRules,
 }
 
 /// An ensemble whose every field is known to be usable.
@@ -99,10 +103,14 @@ pub struct ValidatedEnsemble {
     pub recovery: Option<Recovery>,
     /// The last such request.
     pub recovery_request: Option<String>,
-    /// Size of a voter's volume.
-    pub storage_size: Size,
-    /// Class of the volumes; `None` for the cluster's default.
-    pub storage_class: Option<String>,
+    /// The data volume of a voter.
+    pub storage: VolumeSpec,
+    /// Its separate volume for the transaction log.
+    pub log_storage: Option<VolumeSpec>,
+    /// The Secrets with passwords.
+    pub auth: Auth,
+    /// Whether the cluster assigns the user and groups of the pods.
+    pub assigned_ids: bool,
     /// CPU and memory of a voter.
     pub resources: Option<ResourceRequirements>,
     /// How strictly voters are spread.
@@ -121,6 +129,8 @@ pub struct ValidatedEnsemble {
     pub tls: TlsSpec,
     /// What of it no issuer may be asked for.
     pub forbidden: Option<Forbidden>,
+    /// Additions to the Services for clients.
+    pub client_service: ClientService,
     /// Further Services for clients.
     pub listeners: Vec<Listener>,
     /// When servers that work may be restarted.
@@ -192,19 +202,18 @@ pub fn validate(
     let owner = object
         .controller_owner_ref(&())
         .ok_or(ReconcileError::Incomplete("uid"))?;
-    let latched = object
-        .status
-        .as_ref()
-        .and_then(|status| status.ensemble_id.clone());
-    let spec = &object.spec;
-    let checked = check(&name, spec, object.status.as_ref());
+    let (spec, status) = (&object.spec, object.status.as_ref());
+    // An ensemble keeps its identity and its user, whatever the operator's settings become.
+    let latched = status.filter(|status| status.ensemble_id.is_some());
+    let checked = (defaults.pods.check(spec)).and_then(|()| check(&name, spec, status));
     let restarted_at = object.annotations().get(RESTARTED_AT_ANNOTATION).cloned();
     Ok(checked.map(|checked| ValidatedEnsemble {
         name,
         namespace,
         generation: object.metadata.generation,
         owner,
-        ensemble_id: latched.unwrap_or(uid),
+        ensemble_id: latched.and_then(|s| s.ensemble_id.clone()).unwrap_or(uid),
+        assigned_ids: latched.map_or(defaults.pods.assigned_ids, |s| s.assigned_ids),
         image: spec
             .image
             .clone()
@@ -218,21 +227,16 @@ pub fn validate(
         replicas: checked.replicas,
         replace_after_s: checked.replace_after_s,
         formation: checked.formation,
-        operation: object
-            .status
-            .as_ref()
-            .and_then(|status| status.operation.clone()),
+        operation: status.and_then(|status| status.operation.clone()),
         recorded: checked.recorded,
-        recovery: object
-            .status
-            .as_ref()
-            .and_then(|status| status.recovery.clone()),
+        recovery: status.and_then(|status| status.recovery.clone()),
         recovery_request: object
             .annotations()
             .get(RECOVER_ANNOTATION)
             .map(|text| clip(text)),
-        storage_size: checked.storage_size,
-        storage_class: spec.voters.storage.storage_class_name.clone(),
+        storage: checked.storage,
+        log_storage: checked.log_storage,
+        auth: spec.auth.clone().unwrap_or_default(),
         resources: spec.voters.resources.as_ref().map(requirements),
         spread: spec.voters.spread,
         template: spec.voters.template.clone().unwrap_or_default(),
@@ -242,6 +246,7 @@ pub fn validate(
         migration: checked.migration,
         forbidden: defaults.issuing.check(&checked.tls, &checked.listeners),
         tls: checked.tls,
+        client_service: spec.client_service.clone().unwrap_or_default(),
         listeners: checked.listeners,
         updates: checked.updates,
         volumes: spec.volumes.clone().unwrap_or_default(),
@@ -258,7 +263,8 @@ struct Checked {
     replace_after_s: Option<i64>,
     formation: Formation,
     recorded: Option<Membership>,
-    storage_size: Size,
+    storage: VolumeSpec,
+    log_storage: Option<VolumeSpec>,
     observers: ObserverSpec,
     backup: Option<BackupSpec>,
     origin: Option<Origin>,
@@ -276,7 +282,11 @@ fn check(
 ) -> Result<Checked, InvalidSpec> {
     check_name(name)?;
     check_config(&spec.config)?;
-    let tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
+    let mut tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
+    // Without a record, the ensemble is new, or its mode has never changed.
+    if let Some(phase) = status.and_then(|status| status.peer_tls) {
+        tls.peer_phase = phase;
+    }
     tls::check_secret_name(name, &tls)?;
     let replicas = parse_replicas(spec.voters.replicas)?;
     let bootstrap = spec.bootstrap.clone().unwrap_or_default();
@@ -298,12 +308,14 @@ fn check(
     let is_own = migration.is_none() || formation.complete;
     let observers = spec.observers.as_ref().filter(|_| is_own);
     let backup = spec.backup.as_ref().map(BackupSpec::read).transpose()?;
+    let (storage, log_storage) = VolumeSpec::read(&spec.voters)?;
     Ok(Checked {
         replicas,
         replace_after_s: parse_replace_after(&spec.voters)?,
         formation,
         recorded: read_membership(status)?,
-        storage_size: parse_size(&spec.voters.storage.size)?,
+        storage,
+        log_storage,
         observers: ObserverSpec::read(observers, status)?,
         backup: backup.filter(|_| is_own),
         origin,
@@ -338,10 +350,6 @@ fn parse_replace_after(voters: &Voters) -> Result<Option<i64>, InvalidSpec> {
         Some(seconds) => Ok(Some(seconds)),
         None => Err(InvalidSpec::ReplaceAfter(text.clone())),
     }
-}
-
-fn parse_size(size: &str) -> Result<Size, InvalidSpec> {
-    Size::parse(&Quantity(size.to_owned())).ok_or_else(|| InvalidSpec::StorageSize(size.to_owned()))
 }
 
 pub(super) fn requirements(resources: &Resources) -> ResourceRequirements {

@@ -35,9 +35,11 @@ spec:
   enableServiceLinks: false
   securityContext:
     runAsNonRoot: true
+    {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
+    {{- end }}
     seccompProfile:
       type: RuntimeDefault
   {{- with dig "voters" "template" "imagePullSecrets" list .Values.spec }}

@@ -21,8 +21,10 @@ spec:
   {{- end }}
   securityContext:
     runAsNonRoot: true
+    {{- if not (include "quorate-operator.assignedIds" .) }}
     runAsUser: 65532
     runAsGroup: 65532
+    {{- end }}
     seccompProfile:
       type: RuntimeDefault
   containers:

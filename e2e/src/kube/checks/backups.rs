@@ -151,7 +151,7 @@ fn runs(bench: &Bench<'_>, pod: &str, containers: &str) -> Result<Instant> {
 
 /// An ensemble with a backup in this place is lost, and a new one of the same name begins with it and
 /// continues it.
-fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
+pub(super) fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
     let zke = Zke {
         name: "lost",
         ..bench.zke.clone()

@@ -4,10 +4,10 @@ use anyhow::Result;
 
 use super::{
     Bench, alerts, api_errors, backups, broken, broken_pods, chart, clients, credentials,
-    default_images, deletion, disasters, disks, docs, failpoints, faults, idle, issuers, listeners,
-    losses, migration, network, observers, operators, plugin, random_scaling, recovered, refusals,
-    refused_objects, releases, replaced, rest, restarts, rolls, rule_costs, scaling, settings,
-    subtree, tls, traces, volumes,
+    default_images, deletion, disasters, disks, docs, failpoints, faults, hardened, idle, issuers,
+    listeners, losses, migration, network, observers, operators, platforms, plugin, random_scaling,
+    recovered, refusals, refused_objects, releases, replaced, rest, restarts, rolls, rule_costs,
+    scaling, settings, subtree, tls, traces, volumes,
 };
 
 /// When a check runs.
@@ -59,6 +59,7 @@ pub(super) const CHECKS: &[Check] = checks! {
     Short network::policy_comes_and_goes "a NetworkPolicy comes and goes";
     Short listeners::listeners_come_and_go "listeners come and go";
     Short backups::ensembles_come_back "ensembles come back from their backups";
+    Short hardened::passwords_and_log_volumes "passwords come from Secrets, and a log volume is lost";
     Short subtree::comes_back "a subtree is restored under writes";
     Short backups::wrong_credentials_are_named "wrong credentials of backups are named";
     Short settings::settings_come_without_a_restart "a setting that needs no restart";
@@ -79,6 +80,8 @@ pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Quick docs::commands_in_the_pages "commands in the pages";
     Short operators::operator_pod_dies "the operator's pod dies";
     Short idle::planned_work "planned work without clients";
+    Short platforms::additions_need_permission "additions to pods, claims and Services, once the chart allows them";
+    Short platforms::ids_are_assigned "an ensemble and its backup run with the ids that the cluster assigns";
     Short deletion::deleted_ensembles_go "deleted ensembles go within half a minute";
 };
 
@@ -104,6 +107,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long disks::each_voter_loses_its_volume "each voter loses its volume";
     Long operators::all_pods_and_operators_die "all pods and all operators die";
     Long tls::certificates_are_renewed "certificates are renewed while clients are connected";
+    Long hardened::peer_tls_is_turned_on "TLS between servers is turned on under load";
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long releases::chart_is_upgraded "the operator's chart is upgraded and uninstalled";

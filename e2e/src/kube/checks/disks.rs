@@ -57,9 +57,19 @@ pub(super) fn each_voter_loses_its_volume(bench: &Bench<'_>) -> Result<String> {
 
 /// Lets a pod lose its volume, and waits until it is one of the members again.
 pub(super) fn lose(bench: &Bench<'_>, load: &Load, pod: &str) -> Result<String> {
+    lose_volume(bench, load, pod, "data")
+}
+
+/// The same for the volume of this name.
+pub(super) fn lose_volume(
+    bench: &Bench<'_>,
+    load: &Load,
+    pod: &str,
+    volume: &str,
+) -> Result<String> {
     load.wait_more(WARM, GAP_LIMIT * 4)?;
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
-    let claim = format!("data-{pod}");
+    let claim = format!("{volume}-{pod}");
     let before = [uid(bench, "pvc", &claim)?, uid(bench, "pod", pod)?];
     let began = Instant::now();
     // The claim goes when its pod does.

@@ -41,6 +41,13 @@ fn check(found: Result<(), String>, expected: Option<&str>) {
 }
 
 #[test]
+fn a_log_volume_is_chosen_at_the_creation() {
+    let add = |o: &mut ZkEnsemble| o.spec.voters.log_storage = Some(o.spec.voters.storage.clone());
+    check_create(add, None);
+    check_update(add, Some("logStorage cannot be added or removed"));
+}
+
+#[test]
 fn creation_is_refused_with_what_to_do() {
     check_create(|_| {}, None);
     for replicas in [1, 5, 7] {
@@ -148,6 +155,7 @@ fn labels_by_which_the_operator_finds_pods_are_refused() {
         }
     };
     check_create(with("example.com/team"), None);
+    check_create(with("app.kubernetes.io/part-of"), None);
     for key in ["quorate.dev/role", "app.kubernetes.io/name"] {
         check_create(with(key), Some("use another prefix"));
     }

@@ -11,9 +11,9 @@ use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 
 use super::files;
 use super::servers::Servers;
-use super::statefulset::{DATA_DIR, mount, pod_name, probe, restricted};
+use super::statefulset::{DATA_DIR, LOG_DIR, data_mounts, mount, pod_name, probe, restricted};
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::{BackupSpec, Origin, Place, Store, Until};
-use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
 /// Name of the container with the agent.
 pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
@@ -28,7 +28,7 @@ const PORT_NAME: &str = "backup";
 const STORE_VOLUME: (&str, &str) = ("quorate-backups", "/backups");
 
 /// Name of the volume with the transaction log of a server that is restored, and where it is mounted.
-const LOG_VOLUME: (&str, &str) = ("quorate-old-log", "/old-log");
+const OLD_LOG_VOLUME: (&str, &str) = ("quorate-old-log", "/old-log");
 
 /// Name of the volume with the key, and where it is mounted.
 const KEY_VOLUME: (&str, &str) = ("quorate-backup-key", "/backup-key");
@@ -67,7 +67,11 @@ pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts
             if let Some(Place::Volume { claim, path }) = &origin.log {
                 // A pod cannot list one claim twice.
                 let is_shared = matches!(&origin.store.place, Place::Volume { claim: data, .. } if data == claim);
-                let (name, root) = if is_shared { STORE_VOLUME } else { LOG_VOLUME };
+                let (name, root) = if is_shared {
+                    STORE_VOLUME
+                } else {
+                    OLD_LOG_VOLUME
+                };
                 if !is_shared {
                     parts.volumes.push(claimed(name, claim, true));
                     restorer.volume_mounts.get_or_insert_default().push(mount(
@@ -152,6 +156,9 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
         "--listen",
         &listen,
     ];
+    if ensemble.log_storage.is_some() {
+        words.extend(["--data-log-dir", LOG_DIR]);
+    }
     let restored_from = ensemble.origin.as_ref().map(|origin| &origin.store.place);
     words.extend((restored_from == Some(&backup.store.place)).then_some("--after-restore"));
     Container {
@@ -235,9 +242,9 @@ fn mounts(ensemble: &ValidatedEnsemble, store: &Store, read_only: bool) -> Vec<V
     let claimed = claimed.then(|| mount(STORE_VOLUME.0, STORE_VOLUME.1, read_only.then_some(true)));
     let key = store.key.as_ref();
     let key = key.map(|_| mount(KEY_VOLUME.0, KEY_VOLUME.1, Some(true)));
-    let data = mount(DATA_VOLUME, DATA_DIR, None);
+    let data = data_mounts(ensemble, Servers::Voters);
     let files = files::mounts(&ensemble.template);
-    let ours = [data].into_iter().chain(claimed).chain(key);
+    let ours = data.into_iter().chain(claimed).chain(key);
     ours.chain(files).collect()
 }
 

@@ -10,10 +10,10 @@ use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
-use quorate_crd::{bare, setting};
+use quorate_crd::{PeerTlsPhase, bare, setting};
 use sha2::{Digest, Sha256};
 
-use super::{Zones, labels, properties, tls};
+use super::{Zones, auth, labels, properties, tls};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -81,7 +81,12 @@ pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) 
 /// with them.
 pub fn revision(ensemble: &ValidatedEnsemble) -> String {
     let settings = settings(ensemble).into_iter();
-    let hash = Sha256::digest(lines(settings.filter(|(key, _)| is_runtime(key))));
+    let mut text = lines(settings.filter(|(key, _)| is_runtime(key)));
+    // A server that reports this revision has read the file of this phase: see `plan/peer_tls.rs`.
+    if let phase @ (PeerTlsPhase::Accept | PeerTlsPhase::Prefer) = ensemble.tls.peer_phase {
+        push_line(&mut text, &format!("{phase:?}"));
+    }
+    let hash = Sha256::digest(text);
     let bytes = hash.iter().take(REVISION_BYTES);
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
@@ -121,6 +126,10 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     );
     let admin_port = ADMIN_PORT.to_string();
     settings.extend(tls::settings(ensemble));
+    settings.extend(auth::settings(&ensemble.auth));
+    if ensemble.log_storage.is_some() {
+        settings.insert("dataLogDir", super::statefulset::LOG_DIR);
+    }
     settings.extend([
         ("admin.serverPort", admin_port.as_str()),
         ("dataDir", super::statefulset::DATA_DIR),

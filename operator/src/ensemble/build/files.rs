@@ -9,6 +9,7 @@ pub(super) fn volumes(additions: &Template) -> impl Iterator<Item = Volume> {
         name: volume.name.clone(),
         secret: volume.secret.clone(),
         config_map: volume.config_map.clone(),
+        empty_dir: volume.empty_dir.clone(),
         ..Volume::default()
     })
 }

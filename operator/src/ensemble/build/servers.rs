@@ -11,11 +11,13 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_crd::{Spread, Template};
 
+use super::Claims;
 use super::config_map::is_earlier;
 use super::labels;
 use super::labels::Role;
 use crate::ensemble::validate::backup::BACKUP_ID;
 use crate::ensemble::validate::observers::ObserverGroup;
+use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
 /// Zones and nodes that are needed at least where the spread is required.
@@ -167,7 +169,7 @@ impl Servers<'_> {
             }),
             ..TopologySpreadConstraint::default()
         };
-        match self {
+        let mut constraints = match self {
             Self::Voters => {
                 let strictly = self.spreads_strictly(ensemble);
                 vec![
@@ -175,28 +177,38 @@ impl Servers<'_> {
                     over(NODE_NAME_LABEL, strictly),
                 ]
             }
-            Self::Observers(_) | Self::Backup => vec![over(NODE_NAME_LABEL, false)],
-        }
+            Self::Observers(_) => vec![over(NODE_NAME_LABEL, false)],
+            // The constraints in its template are meant for the voters.
+            Self::Backup => return vec![over(NODE_NAME_LABEL, false)],
+        };
+        let given = &self.additions(ensemble).topology_spread_constraints;
+        constraints.retain(|ours| given.iter().all(|c| c.topology_key != ours.topology_key));
+        constraints.extend(given.iter().cloned().map(|mut constraint| {
+            constraint.label_selector =
+                (constraint.label_selector).or(over("", false).label_selector);
+            constraint
+        }));
+        constraints
     }
 
-    /// The volume that outlives the pod, of this size: not of observers.
-    pub(super) fn claim(
+    /// The claim templates, with these sizes. Observers have none.
+    pub(super) fn claims(
         self,
         ensemble: &ValidatedEnsemble,
-        size: &Quantity,
-    ) -> Option<PersistentVolumeClaim> {
+        claims: &Claims,
+    ) -> Vec<PersistentVolumeClaim> {
         if let Self::Observers(_) = self {
-            return None;
+            return Vec::new();
         }
-        Some(PersistentVolumeClaim {
+        let claim = |(volume, size): (&VolumeSpec, &Quantity)| PersistentVolumeClaim {
             metadata: ObjectMeta {
-                name: Some(DATA_VOLUME.to_owned()),
+                name: Some(volume.name.to_owned()),
                 labels: Some(self.selected(ensemble)),
                 ..ObjectMeta::default()
             },
             spec: Some(PersistentVolumeClaimSpec {
                 access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-                storage_class_name: ensemble.storage_class.clone(),
+                storage_class_name: volume.class.clone(),
                 resources: Some(VolumeResourceRequirements {
                     requests: Some(BTreeMap::from([("storage".to_owned(), size.clone())])),
                     ..VolumeResourceRequirements::default()
@@ -204,7 +216,9 @@ impl Servers<'_> {
                 ..PersistentVolumeClaimSpec::default()
             }),
             status: None,
-        })
+        };
+        let sizes = std::iter::once(&claims.size).chain(&claims.log_size);
+        ensemble.volume_specs().zip(sizes).map(claim).collect()
     }
 
     /// The volume that lives as long as the pod: of observers, whose data is a copy.

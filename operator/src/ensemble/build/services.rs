@@ -64,6 +64,7 @@ pub(super) fn listener(ensemble: &ValidatedEnsemble, listener: &Listener) -> Ser
                     .map(port)
                     .collect(),
             ),
+            ip_family_policy: ip_family_policy(ensemble),
             load_balancer_source_ranges: (!ranges.is_empty()).then(|| ranges.clone()),
             ..ServiceSpec::default()
         }),
@@ -76,9 +77,14 @@ fn for_clients(
     name: String,
     selector: BTreeMap<String, String>,
 ) -> Service {
+    let (additions, mut metadata) = (&ensemble.client_service, labels::metadata(ensemble, name));
+    metadata.labels = Some(labels::with(&additions.labels, labels::common(ensemble)));
+    metadata.annotations =
+        (!additions.annotations.is_empty()).then(|| additions.annotations.clone());
     Service {
-        metadata: labels::metadata(ensemble, name),
+        metadata,
         spec: Some(ServiceSpec {
+            ip_family_policy: ip_family_policy(ensemble),
             type_: Some("ClusterIP".to_owned()),
             selector: Some(selector),
             ports: Some(tls::client_ports(ensemble).into_iter().map(port).collect()),
@@ -86,6 +92,11 @@ fn for_clients(
         }),
         status: None,
     }
+}
+
+/// The servers listen on both families. Among themselves they use the cluster's primary one.
+fn ip_family_policy(ensemble: &ValidatedEnsemble) -> Option<String> {
+    (ensemble.client_service.dual_stack).then(|| "PreferDualStack".to_owned())
 }
 
 fn port((name, number): (&str, i32)) -> ServicePort {

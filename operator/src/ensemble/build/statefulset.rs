@@ -11,8 +11,8 @@ use k8s_openapi::api::apps::v1::{
 };
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource,
-    HTTPGetAction, ObjectFieldSelector, PodSecurityContext, PodSpec, PodTemplateSpec, Probe,
-    SeccompProfile, SecurityContext, Volume, VolumeMount,
+    HTTPGetAction, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SecurityContext, Volume,
+    VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -21,11 +21,17 @@ use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
 use super::servers::Servers;
-use super::{Claims, TEMPLATE_ANNOTATION, backup, config_map, files, fingerprint, labels, tls};
-use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
+use super::{
+    Claims, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint, labels,
+    tls,
+};
+use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 
 /// Where the volume is mounted.
 pub(super) const DATA_DIR: &str = "/data";
+
+/// Where a separate log volume is mounted. All servers share one `zoo.cfg`, and for observers this is a plain directory.
+pub(super) const LOG_DIR: &str = "/data/txlog";
 
 /// Where the ConfigMap is mounted.
 const CONF_DIR: &str = "/conf";
@@ -33,8 +39,8 @@ const CONF_DIR: &str = "/conf";
 /// Name of the container with the server.
 pub(in crate::ensemble) const SERVER_CONTAINER: &str = "quorate";
 
-/// User and group of the server: `nonroot` of the usual empty base images.
-const SERVER_UID: i64 = 65532;
+/// SIGTERM ends a server in order within 5 s. The rest is for a slow disk.
+const GRACE_PERIOD_S: i32 = 30;
 
 /// Annotation that makes settings that need a restart a changed template, so that pods get restarted.
 pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fingerprint";
@@ -52,7 +58,7 @@ pub(super) fn set(
     (config_hash, known): (&str, KnownSettings),
 ) -> StatefulSet {
     let template = pod_template(ensemble, servers, config_hash);
-    let claim = servers.claim(ensemble, &claims.size);
+    let templates = servers.claims(ensemble, claims);
     let mut metadata = labels::metadata(ensemble, servers.set_name(ensemble));
     let settings = config_map::restart_settings(ensemble, config_hash);
     let known = known.with(&fingerprint::of_text(&settings), &settings);
@@ -72,7 +78,7 @@ pub(super) fn set(
                 type_: Some("OnDelete".to_owned()),
                 ..StatefulSetUpdateStrategy::default()
             }),
-            persistent_volume_claim_retention_policy: claim.is_some().then(|| {
+            persistent_volume_claim_retention_policy: (!templates.is_empty()).then(|| {
                 let when_scaled = match servers {
                     Servers::Backup => Retention::Delete,
                     Servers::Voters | Servers::Observers(_) => ensemble.volumes.when_scaled,
@@ -88,7 +94,7 @@ pub(super) fn set(
                 ..LabelSelector::default()
             },
             template,
-            volume_claim_templates: claim.map(|claim| vec![claim]),
+            volume_claim_templates: filled(&templates, Vec::is_empty),
             ..StatefulSetSpec::default()
         }),
         status: None,
@@ -114,6 +120,13 @@ pub(super) fn pod_template(
     let mut volumes = volumes(ensemble, servers, config_hash);
     volumes.extend(parts.volumes);
     let of_pod = labels::with(&parts.labels, servers.labels(ensemble));
+    let before = [
+        containers::extra(additions, &additions.init_containers),
+        parts.before,
+    ]
+    .concat();
+    let sidecars = containers::extra(additions, &additions.sidecars);
+    let grace_period_s = (additions.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD_S);
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels::with(&additions.labels, of_pod)),
@@ -123,31 +136,19 @@ pub(super) fn pod_template(
         spec: Some(PodSpec {
             // The server never talks to Kubernetes. Clouds give tokens of their own to those of a service account.
             automount_service_account_token: Some(false),
-            service_account_name: parts.service_account,
+            service_account_name: (parts.service_account)
+                .or(additions.service_account_name.clone()),
             enable_service_links: Some(false),
-            security_context: Some(PodSecurityContext {
-                run_as_non_root: Some(true),
-                run_as_user: Some(SERVER_UID),
-                run_as_group: Some(SERVER_UID),
-                fs_group: Some(SERVER_UID),
-                // Changing the owner of a large volume file by file would delay each start.
-                fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-                seccomp_profile: Some(SeccompProfile {
-                    type_: "RuntimeDefault".to_owned(),
-                    ..SeccompProfile::default()
-                }),
-                ..PodSecurityContext::default()
-            }),
-            // SIGTERM ends a server in order within 5 s; the rest is for a slow disk.
-            termination_grace_period_seconds: Some(30),
+            security_context: Some(containers::security_context(ensemble, additions)),
+            termination_grace_period_seconds: Some(grace_period_s.into()),
             node_selector: filled(&servers.node_selector(ensemble), BTreeMap::is_empty),
             tolerations: filled(&additions.tolerations, Vec::is_empty),
             affinity: additions.affinity.clone(),
             priority_class_name: additions.priority_class_name.clone(),
             image_pull_secrets: filled(&additions.image_pull_secrets, Vec::is_empty),
             topology_spread_constraints: Some(servers.spread(ensemble, config_hash)),
-            init_containers: (!parts.before.is_empty()).then_some(parts.before),
-            containers: std::iter::once(server).chain(parts.beside).collect(),
+            init_containers: filled(&before, Vec::is_empty),
+            containers: [vec![server], parts.beside, sidecars].concat(),
             volumes: Some(volumes),
             ..PodSpec::default()
         }),
@@ -167,6 +168,7 @@ fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, config_hash: &str
     std::iter::once(conf)
         .chain(servers.ephemeral(ensemble))
         .chain(tls::volume(ensemble, config_hash))
+        .chain(auth::volumes(&ensemble.auth))
         .chain(files::volumes(servers.additions(ensemble)))
         .collect()
 }
@@ -188,12 +190,19 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
     ];
     let observes = servers.observe().then_some("--observer");
     let args = args.into_iter().chain(observes).map(str::to_owned);
+    let variables = servers.additions(ensemble).env.iter();
+    let variables = variables.map(containers::variable);
     Container {
         name: SERVER_CONTAINER.to_owned(),
         image: Some(ensemble.image.clone()),
         image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args.collect()),
-        env: Some(vec![pod_name("POD_NAME")]),
+        env: Some(
+            [pod_name("POD_NAME")]
+                .into_iter()
+                .chain(variables)
+                .collect(),
+        ),
         ports: Some(container_ports(ensemble, servers)),
         resources: servers.resources(ensemble),
         // Replaying a long log may take minutes: up to 10 of them before the kubelet gives up.
@@ -239,7 +248,7 @@ pub(super) fn pod_name(variable: &str) -> EnvVar {
 }
 
 /// A field of a pod; an empty one is not written, or the API server would give back another object.
-fn filled<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
+pub(super) fn filled<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     (!is_empty(value)).then(|| value.clone())
 }
 
@@ -273,14 +282,23 @@ fn container_ports(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<Co
 }
 
 fn mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount> {
-    let with_tls = ensemble.tls.is_on();
-    let always = [
-        mount(DATA_VOLUME, DATA_DIR, None),
-        mount("conf", CONF_DIR, Some(true)),
-    ];
-    let tls = with_tls.then(|| mount(tls::TLS_VOLUME, tls::TLS_DIR, Some(true)));
-    let files = files::mounts(servers.additions(ensemble));
-    always.into_iter().chain(tls).chain(files).collect()
+    let mut mounts = data_mounts(ensemble, servers);
+    mounts.push(mount("conf", CONF_DIR, Some(true)));
+    let with_tls = ensemble.tls.is_configured();
+    mounts.extend(with_tls.then(|| mount(tls::TLS_VOLUME, tls::TLS_DIR, Some(true))));
+    mounts.extend(auth::mounts(&ensemble.auth));
+    mounts.extend(files::mounts(servers.additions(ensemble)));
+    mounts
+}
+
+/// The data volume, and the log volume if these servers have one.
+pub(super) fn data_mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount> {
+    let has_log = ensemble.log_storage.is_some() && !matches!(servers, Servers::Observers(_));
+    let log = has_log.then(|| mount(LOG_VOLUME, LOG_DIR, None));
+    [mount(DATA_VOLUME, DATA_DIR, None)]
+        .into_iter()
+        .chain(log)
+        .collect()
 }
 
 fn port((name, number): (&str, i32)) -> ContainerPort {

@@ -112,6 +112,7 @@ fn members_and_replicas_change_no_template() {
     // A StatefulSet that is there keeps the claims that it was made with.
     let claims = Claims {
         size: Quantity("512Mi".to_owned()),
+        log_size: None,
         when_deleted: Retention::Delete,
     };
     let observed = healthy(&ensemble, 1);

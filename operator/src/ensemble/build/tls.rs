@@ -1,7 +1,7 @@
 //! What TLS is in the objects: ports, settings, and the directory with the certificate.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
-use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsMode};
+use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
 
 use super::config_map::is_earlier;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -68,10 +68,16 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     if ensemble.tls.client == ClientTlsMode::Require {
         settings.push(("quorate.plainClientPort", "false"));
     }
-    if ensemble.tls.peer == PeerTlsMode::Require {
+    let peers = match ensemble.tls.peer_phase {
+        PeerTlsPhase::Disabled => None,
+        PeerTlsPhase::Accept => Some(("false", "true")),
+        PeerTlsPhase::Prefer => Some(("true", "true")),
+        PeerTlsPhase::Require => Some(("true", "false")),
+    };
+    if let Some((dials_with_tls, accepts_both)) = peers {
         settings.extend([
-            ("sslQuorum", "true"),
-            ("portUnification", "false"),
+            ("sslQuorum", dials_with_tls),
+            ("portUnification", accepts_both),
             ("sslQuorumReloadCertFiles", "true"),
             ("ssl.quorum.keyStore.location", TLS_DIR),
             ("ssl.quorum.trustStore.location", TLS_DIR),
@@ -89,7 +95,7 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
 /// The directory with certificate, key and authorities, where there is TLS, for a template with this config hash.
 /// Earlier operators mounted the whole Secret.
 pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
-    ensemble.tls.is_on().then(|| Volume {
+    ensemble.tls.is_configured().then(|| Volume {
         name: TLS_VOLUME.to_owned(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(ensemble.tls_secret_name()),

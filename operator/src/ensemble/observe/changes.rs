@@ -14,7 +14,10 @@ use crate::ensemble::build::{
 };
 
 /// Fields of a pod, and where a person changes them.
-const FIELDS: [(&str, &str); 7] = [
+const FIELDS: [(&str, &str); 10] = [
+    ("securityContext", "template"),
+    ("serviceAccountName", "template"),
+    ("terminationGracePeriodSeconds", "template"),
     ("nodeSelector", "template"),
     ("tolerations", "template"),
     ("affinity", "template"),

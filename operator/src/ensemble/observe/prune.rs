@@ -115,8 +115,10 @@ pub(super) fn to_prune(
 fn fits(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
     let mut sets = sets.iter();
     let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));
-    let size = set.and_then(claim_size);
-    size.is_none_or(|size| size == ensemble.storage_size)
+    ensemble.volume_specs().all(|volume| {
+        let size = set.and_then(|set| claim_size(set, volume.name));
+        size.is_none_or(|size| size == volume.size)
+    })
 }
 
 #[cfg(test)]
@@ -197,7 +199,7 @@ mod tests {
         let backup = ensemble.backup.take();
         assert_eq!(names(&ensemble), ["demo-backup"]);
         ensemble.backup = backup;
-        ensemble.storage_size = Size::parse(&Quantity("2Gi".to_owned())).unwrap();
+        ensemble.storage.size = Size::parse(&Quantity("2Gi".to_owned())).unwrap();
         assert_eq!(names(&ensemble), ["demo-backup"]);
     }
 

@@ -5,6 +5,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::changes::known_settings;
 use crate::ensemble::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION};
+use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME};
 use crate::quantity::Size;
 
 /// The StatefulSet of a group of servers.
@@ -26,6 +27,8 @@ pub struct ServerSet {
     pub known_settings: KnownSettings,
     /// Size of the volumes that it makes; `None` where it makes none.
     pub claim_size: Option<Size>,
+    /// The same for separate log volumes.
+    pub log_claim_size: Option<Size>,
     /// Whether it is on its way out.
     pub terminating: bool,
 }
@@ -41,7 +44,8 @@ pub struct SetIdentity {
 
 impl From<StatefulSet> for ServerSet {
     fn from(set: StatefulSet) -> Self {
-        let claim_size = claim_size(&set);
+        let log_claim_size = claim_size(&set, LOG_VOLUME);
+        let claim_size = claim_size(&set, DATA_VOLUME);
         let settings_hash = settings_hash(&set);
         let known_settings = known_settings(&set);
         let status = set.status.unwrap_or_default();
@@ -64,6 +68,7 @@ impl From<StatefulSet> for ServerSet {
             settings_hash,
             known_settings,
             claim_size,
+            log_claim_size,
             terminating: set.metadata.deletion_timestamp.is_some(),
         }
     }
@@ -75,8 +80,10 @@ fn settings_hash(set: &StatefulSet) -> Option<String> {
     annotations.get(SETTINGS_ANNOTATION).cloned()
 }
 
-pub(super) fn claim_size(set: &StatefulSet) -> Option<Size> {
+pub(super) fn claim_size(set: &StatefulSet, volume: &str) -> Option<Size> {
     let claims = set.spec.as_ref()?.volume_claim_templates.as_ref()?;
-    let resources = claims.first()?.spec.as_ref()?.resources.as_ref()?;
+    let mut claims = claims.iter();
+    let claim = claims.find(|claim| claim.metadata.name.as_deref() == Some(volume))?;
+    let resources = claim.spec.as_ref()?.resources.as_ref()?;
     Size::parse(resources.requests.as_ref()?.get("storage")?)
 }

@@ -6,14 +6,15 @@ use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::jiff::Timestamp;
-use kube::Client;
 use kube::api::{Api, ListParams};
+use kube::{Client, ResourceExt};
 
 use super::containers::shorten;
 use crate::ensemble::build::voter_selector;
 use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::quantity::Size;
 
 /// Annotation of a claim: the id of the ensemble whose data is on the volume.
@@ -57,6 +58,8 @@ pub struct ServerVolume {
     pub owned: bool,
     /// What it says of the ensemble whose data is on it.
     pub origin: Origin,
+    /// Whether it lacks a label or an annotation of the spec.
+    pub lacks_metadata: bool,
 }
 
 /// The volumes of voters.
@@ -64,6 +67,8 @@ pub struct ServerVolume {
 pub(super) struct Found {
     /// By server id, without those that are on their way out.
     pub(super) volumes: BTreeMap<u8, ServerVolume>,
+    /// The same for separate log volumes.
+    pub(super) logs: BTreeMap<u8, ServerVolume>,
     /// The claims that are on their way out.
     pub(super) leaving: Vec<String>,
 }
@@ -76,28 +81,41 @@ pub(super) async fn volumes(
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
     let params = ListParams::default().labels(&voter_selector(ensemble));
     let claims = api.list(&params).await.called("list the volumes")?.items;
-    let (mut volumes, mut leaving) = (BTreeMap::new(), Vec::new());
-    for id in 1..=VOTER_ID_MAX {
-        let name = ensemble.claim_of(id);
-        let claim = claims
+    let mut found = Found::default();
+    let by_spec = [&mut found.volumes, &mut found.logs];
+    for (spec, volumes) in ensemble.volume_specs().zip(by_spec) {
+        for id in 1..=VOTER_ID_MAX {
+            let name = spec.claim_of(&ensemble.pod_of(id));
+            let Some(claim) = claims.iter().find(|claim| claim.name_any() == name) else {
+                continue;
+            };
+            if claim.metadata.deletion_timestamp.is_some() {
+                found.leaving.push(name);
+            } else if let Some(mut volume) = read(claim) {
+                volume.lacks_metadata = lacks_metadata(claim, spec);
+                volumes.insert(id, volume);
+            }
+        }
+        // Classes matter only where a volume has to grow.
+        let small = volumes.values_mut().filter(|v| v.requested < spec.size);
+        let small: Vec<&mut ServerVolume> = small.collect();
+        let names: BTreeSet<String> = small.iter().filter_map(|v| v.class.clone()).collect();
+        let classes = classes(client, names).await?;
+        for volume in small {
+            let class = volume.class.as_ref();
+            volume.expandable = class.and_then(|class| classes.get(class).copied());
+        }
+    }
+    Ok(found)
+}
+
+fn lacks_metadata(claim: &PersistentVolumeClaim, spec: &VolumeSpec) -> bool {
+    let lacks = |found: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>| {
+        wanted
             .iter()
-            .find(|claim| claim.metadata.name.as_ref() == Some(&name));
-        volumes.extend(claim.and_then(read).map(|volume| (id, volume)));
-        let leaves = |claim: &&PersistentVolumeClaim| claim.metadata.deletion_timestamp.is_some();
-        leaving.extend(claim.filter(leaves).map(|_| name));
-    }
-    // Classes matter only where a volume has to grow.
-    let small = volumes
-        .values_mut()
-        .filter(|volume| volume.requested < ensemble.storage_size);
-    let small: Vec<&mut ServerVolume> = small.collect();
-    let names: BTreeSet<String> = small.iter().filter_map(|v| v.class.clone()).collect();
-    let classes = classes(client, names).await?;
-    for volume in small {
-        let class = volume.class.as_ref();
-        volume.expandable = class.and_then(|class| classes.get(class).copied());
-    }
-    Ok(Found { volumes, leaving })
+            .any(|(key, value)| found.get(key) != Some(value))
+    };
+    lacks(claim.labels(), &spec.labels) || lacks(claim.annotations(), &spec.annotations)
 }
 
 /// Whether volumes of these classes may grow, as far as there are such classes.
@@ -145,6 +163,7 @@ fn read(claim: &PersistentVolumeClaim) -> Option<ServerVolume> {
             .clone()
             .filter(|name| !name.is_empty()),
         expandable: None,
+        lacks_metadata: false,
         pending_since: pending.and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
         trouble: ["ControllerResizeError", "NodeResizeError"]
             .into_iter()

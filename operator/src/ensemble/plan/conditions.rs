@@ -192,6 +192,7 @@ impl Facts<'_> {
             (Rollout::Done, Scaling::Done) => {
                 let unlike = self.observers_ready(&condition);
                 unlike
+                    .or_else(|| self.peer_tls(condition_type::READY))
                     .or_else(|| self.settings(condition_type::READY))
                     .or_else(|| self.volumes(condition_type::READY))
                     .unwrap_or_else(|| {

@@ -57,8 +57,6 @@ pub(super) fn plan(
     let (conditions, operation) = conditions::of(&voters, &record, &next, now);
     let step = next.ok().flatten();
     let moves = step.is_some() || (may_act && voters.without_voter().is_some());
-    let set = observed.voter_set.as_ref();
-    let claim_size = set.and_then(|set| set.claim_size.as_ref());
     Plan {
         conditions,
         leader: voters.leader(),
@@ -67,14 +65,9 @@ pub(super) fn plan(
         recovery: recovery::plan(ensemble, observed, &Quorum::default()).record,
         migration: Some(record),
         voter_replicas: ensemble.formation.voters,
-        claims: Claims {
-            // Volumes grow afterwards.
-            size: claim_size
-                .unwrap_or(&ensemble.storage_size)
-                .quantity()
-                .clone(),
-            ..Claims::wanted(ensemble)
-        },
+        // Volumes grow afterwards.
+        claims: Claims::of_set(ensemble, observed.voter_set.as_ref()),
+        peer_tls: ensemble.tls.peer_phase,
         config_hashes,
         step,
         operation,

@@ -91,7 +91,9 @@ impl Facts<'_> {
         let Some(moves) = inside.iter().rev().find(|id| Some(**id) != leader) else {
             return message;
         };
-        let (pod, claim) = (self.ensemble.pod_of(*moves), self.ensemble.claim_of(*moves));
+        let pod = self.ensemble.pod_of(*moves);
+        let claims = self.ensemble.volume_specs().map(|spec| spec.claim_of(&pod));
+        let claim = claims.collect::<Vec<_>>().join(" ");
         let namespace = &self.ensemble.namespace;
         format!(
             "{message}. To move one, wait until another zone has room and DisruptionSafe is True, then run \

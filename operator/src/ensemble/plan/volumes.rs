@@ -67,10 +67,7 @@ pub(super) fn plan(
 
 /// What the StatefulSet says until it is made again: what cannot be changed stays.
 fn claims(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>, state: &Growth) -> Claims {
-    let mut claims = Claims::wanted(ensemble);
-    if let Some(size) = set.and_then(|set| set.claim_size.as_ref()) {
-        claims.size = size.quantity().clone();
-    }
+    let mut claims = Claims::of_set(ensemble, set);
     if matches!(state, Growth::Going { left: 0, .. }) {
         // It is about to be deleted, and the garbage collector must find no volume to go with it.
         claims.when_deleted = Retention::Retain;
@@ -85,16 +82,12 @@ fn look(
     others: Others<'_>,
     now: Timestamp,
 ) -> (Growth, Option<Step>) {
-    let wanted = &ensemble.storage_size;
     // A former voter's volume may grow when it is used again.
-    let used = observed.volumes.range(..=set.voter_replicas);
-    let (growing, rest): (Vec<_>, Vec<_>) = used
-        .map(|(id, volume)| (*id, volume))
-        .partition(|(_, volume)| grows(volume));
-    let small: Vec<(u8, &ServerVolume)> = rest
-        .into_iter()
-        .filter(|(_, volume)| volume.requested < *wanted)
-        .collect();
+    let used = observed.all_volumes(ensemble);
+    let (growing, mut small): (Vec<_>, Vec<_>) = used
+        .filter(|(id, ..)| *id <= set.voter_replicas)
+        .partition(|(_, volume, _)| grows(volume));
+    small.retain(|(_, volume, spec)| volume.requested < spec.size);
     let left = growing.len() + small.len();
     let going = |chosen: Result<Step, String>| match chosen {
         Ok(step) => (Growth::Going { left, hold: None }, Some(step)),
@@ -103,7 +96,7 @@ fn look(
             (Growth::Going { left, hold }, None)
         }
     };
-    if let Some((id, volume)) = growing.first() {
+    if let Some((id, volume, _)) = growing.first() {
         return going(wait_for_volume(
             ensemble,
             observed,
@@ -113,10 +106,12 @@ fn look(
         ));
     }
     if !small.is_empty() {
-        let bound = small.iter().filter(|(_, volume)| volume.capacity.is_some());
+        let bound = small
+            .iter()
+            .filter(|(_, volume, _)| volume.capacity.is_some());
         // One that is away has nothing to lose, and may be away since its volume is full.
         let present = |id: &u8| others.quorum.participants.contains(id);
-        let Some((id, volume)) = bound.min_by_key(|(id, _)| (present(id), *id)) else {
+        let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
             return going(Err("waiting for volumes to be provisioned".to_owned()));
         };
         let pod = ensemble.pod_of(*id);
@@ -126,13 +121,14 @@ fn look(
                 claim: volume.claim.clone(),
                 version: volume.version.clone(),
                 pod,
-                size: wanted.clone(),
+                size: spec.size.clone(),
             })),
         };
     }
-    match &set.claim_size {
-        Some(size) if size < wanted => going(recreate(ensemble, observed, set, others, now)),
-        _ => (Growth::Done, None),
+    let mut templates = (ensemble.volume_specs()).zip([&set.claim_size, &set.log_claim_size]);
+    match templates.any(|(spec, size)| size.as_ref().is_some_and(|size| *size < spec.size)) {
+        true => going(recreate(ensemble, observed, set, others, now)),
+        false => (Growth::Done, None),
     }
 }
 
@@ -224,8 +220,8 @@ fn recreate(
         return Err(format!("waiting for {} to stop", voter.pod));
     }
     rollout::wait_for_all(ensemble, observed, others.quorum, now)?;
-    let mut used = observed.volumes.range(..=set.voter_replicas);
-    if let Some((_, owned)) = used.find(|(_, volume)| volume.owned) {
+    let mut volumes = observed.all_volumes(ensemble);
+    if let Some((_, owned, _)) = volumes.find(|(id, v, _)| *id <= set.voter_replicas && v.owned) {
         let claim = &owned.claim;
         return Err(format!(
             "waiting until {claim} would survive the deletion of the StatefulSet"
@@ -241,7 +237,10 @@ fn recreate(
 impl Facts<'_> {
     /// What the volumes mean for a condition; `None` when they are as wanted, or do not matter to it.
     pub(super) fn volumes(&self, kind: &'static str) -> Option<Condition> {
-        let size = &self.ensemble.storage_size;
+        let size = match (&self.ensemble.storage.size, &self.ensemble.log_storage) {
+            (data, None) => data.to_string(),
+            (data, Some(log)) => format!("{data} for data and {} for the log", log.size),
+        };
         match self.growth {
             Growth::Done => None,
             Growth::Refused(why) => {

@@ -1,6 +1,8 @@
 //! What can be wrong with a spec, in words for people.
 
-use quorate_crd::BACKUP_SUFFIX;
+use quorate_crd::{BACKUP_SUFFIX, FILES_SUFFIX};
+
+use super::pods::Permission;
 
 /// Why a spec cannot be carried out; shown in the Degraded condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +25,7 @@ pub enum InvalidSpec {
     )]
     UpdateWindow(String, String),
     /// Not a size.
-    #[error("voters.storage.size is {0:?}; write a number with a unit, such as 10Gi")]
+    #[error("the size of a volume is {0:?}; write a number with a unit, such as 10Gi")]
     StorageSize(String),
     /// Not a number of observers that these zones can have.
     #[error(
@@ -57,6 +59,49 @@ pub enum InvalidSpec {
         suffix = BACKUP_SUFFIX
     )]
     BackupName(String),
+    /// A field of a template that the administrator has not allowed.
+    #[error(
+        "a template needs the permission {0}; remove that field, or add {0} to pods.allow of the operator's chart"
+    )]
+    NotAllowed(Permission),
+    /// A service account that the administrator has not allowed.
+    #[error(
+        "a template cannot use the service account {0:?}; remove it, or add it to pods.allowedServiceAccounts of the \
+         operator's chart"
+    )]
+    ServiceAccount(String),
+    /// A variable from a Secret that is not meant for servers.
+    #[error(
+        "variables may only come from Secrets whose name ends in {suffix}, and not from {0:?}; copy the value into \
+         such a Secret",
+        suffix = FILES_SUFFIX
+    )]
+    VariableSecret(String),
+    /// A Secret with passwords that is not meant for servers.
+    #[error(
+        "auth may only use Secrets whose name ends in {suffix}, and not {0:?}; copy the passwords into such a Secret",
+        suffix = FILES_SUFFIX
+    )]
+    AuthSecret(String),
+    /// A volume of a template with the name of one of the operator's.
+    #[error("the operator uses the volume name {0}; choose another name in the template")]
+    VolumeName(&'static str),
+    /// A variable that would override the operator.
+    #[error("template.env cannot set {0}; write the server's settings into spec.config")]
+    OwnVariable(String),
+    /// Two containers of one name.
+    #[error("a pod has another container {0:?}; choose another name in the template")]
+    ContainerName(String),
+    /// A mount of a volume that the template does not have.
+    #[error(
+        "a container mounts {0:?}, which is missing in the volumes of its template; add the volume"
+    )]
+    ContainerMount(String),
+    /// A label or annotation that claims cannot have.
+    #[error(
+        "the claims of voters cannot have the key {0:?}, which is invalid, or belongs to Kubernetes or the operator; remove it"
+    )]
+    ClaimKey(String),
     /// A field about the old ensemble that cannot be.
     #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/api.md")]
     FromEnsemble(&'static str),

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
     use crate::ensemble::validate::tls::CertificateSource;
     use crate::fixtures::{issuer, listener};
-    use quorate_crd::{ClientTlsMode, PeerTlsMode};
+    use quorate_crd::ClientTlsMode;
 
     fn rules(issuers: &[&str], host_names: &[&str]) -> IssuingRules {
         IssuingRules {
@@ -203,8 +203,8 @@ mod tests {
         };
         let mut tls = TlsSpec {
             client: ClientTlsMode::Allow,
-            peer: PeerTlsMode::Disabled,
             source: CertificateSource::Issuer(issuer()),
+            ..TlsSpec::default()
         };
         let forbidden = rules.check(&tls, std::slice::from_ref(&listener));
         // The operator's own authority is trusted by those who trust this ensemble, and by nobody else.

@@ -6,9 +6,6 @@ use super::ValidatedEnsemble;
 use super::observers::ObserverGroup;
 use super::tls::CertificateSource;
 
-/// Name of the volume with the data.
-pub(in crate::ensemble) const DATA_VOLUME: &str = "data";
-
 impl ValidatedEnsemble {
     /// Name of the pod of a voter: its id is its ordinal plus one.
     pub fn pod_of(&self, server_id: u8) -> String {
@@ -78,9 +75,9 @@ impl ValidatedEnsemble {
             .collect()
     }
 
-    /// Name of the claim of a voter's volume.
+    /// Name of the claim of a voter's data volume.
     pub fn claim_of(&self, server_id: u8) -> String {
-        format!("{DATA_VOLUME}-{}", self.pod_of(server_id))
+        self.storage.claim_of(&self.pod_of(server_id))
     }
 
     /// Name of the NetworkPolicy around all servers.

@@ -1,6 +1,6 @@
 //! The TLS that is wanted, and where its certificate comes from.
 
-use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, Tls};
+use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, PeerTlsPhase, Tls};
 
 use super::InvalidSpec;
 
@@ -23,6 +23,8 @@ pub struct TlsSpec {
     pub client: ClientTlsMode,
     /// Between servers.
     pub peer: PeerTlsMode,
+    /// The phase that the servers are configured for, on the way to that mode.
+    pub peer_phase: PeerTlsPhase,
     /// Where the certificate of the servers comes from.
     pub source: CertificateSource,
 }
@@ -40,9 +42,14 @@ pub enum CertificateSource {
 }
 
 impl TlsSpec {
-    /// Whether there is TLS at all.
+    /// Whether the ensemble needs a certificate.
     pub fn is_on(&self) -> bool {
-        self.client != ClientTlsMode::Disabled || self.peer != PeerTlsMode::Disabled
+        self.is_configured() || self.peer != PeerTlsMode::Disabled
+    }
+
+    /// Whether the servers use it already.
+    pub fn is_configured(&self) -> bool {
+        self.client != ClientTlsMode::Disabled || self.peer_phase != PeerTlsPhase::Disabled
     }
 
     /// The issuer that is to sign, where there is one.
@@ -64,6 +71,7 @@ impl From<&Tls> for TlsSpec {
         Self {
             client: tls.client.mode,
             peer: tls.peer.mode,
+            peer_phase: tls.peer.mode.into(),
             source,
         }
     }

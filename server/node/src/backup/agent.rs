@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use quorate_backup::{Archive, BackupError, Keys, Observation, Options, Proof, Server, Store};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -18,9 +17,13 @@ use zk_storage::{Fs, StdFs, StorageError};
 use super::page::{self, AgentState, Request};
 use super::server::Asked;
 use super::{Failure, arguments, keys, open, print, until_interrupted};
+use crate::config::bind;
 use crate::lifecycle::shutdown;
+use crate::net::listen::listen;
 use crate::net::nonce;
 
+/// Connections to the HTTP port that wait to be accepted.
+const BACKLOG: u32 = 128;
 /// Requests that wait for the same pass.
 const REQUESTS_MAX: usize = 16;
 /// The pause after a first failure. It doubles up to `--log-every`.
@@ -67,7 +70,7 @@ pub struct RunArguments {
     /// Encrypt for the age keys in this file
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Serve status and metrics over HTTP
+    /// Serve status and metrics over HTTP. 0.0.0.0 includes IPv6
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
     /// The ensemble was restored from this backup, and replaces the one that wrote it
@@ -108,7 +111,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
     let reported = Arc::new(AgentState::new(store.url()));
     let (requests, asked) = mpsc::channel(REQUESTS_MAX);
     if let Some(at) = arguments.listen {
-        let listener = TcpListener::bind(at).await?;
+        let listener = listen(&bind(&at.ip().to_string(), at.port()), BACKLOG).await?;
         tokio::spawn(page::serve(listener, reported.clone(), requests.clone()));
     }
     let host = rustix::system::uname();

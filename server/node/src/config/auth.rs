@@ -16,6 +16,7 @@ use super::error::ConfigError;
 use super::flags::Flags;
 use super::jaas::{self, JAAS_LEN_MAX, JaasError, Section};
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};
+use super::password_files::{self, USERS_DIR_KEY};
 use super::reader::Reader;
 use crate::text_file::text_of;
 
@@ -23,8 +24,9 @@ use crate::text_file::text_of;
 pub const JAAS_KEY: &str = "java.security.auth.login.config";
 
 /// What the keys begin with that say what the users in that file are, and to whom.
-const ABOUT_USERS: [&str; 4] = [
+const ABOUT_USERS: [&str; 5] = [
     JAAS_KEY,
+    USERS_DIR_KEY,
     "SASLAuthenticationProvider.superPassword",
     "quorum.auth.",
     "sasl.serverconfig",
@@ -36,13 +38,30 @@ pub fn is_about_users(key: &str) -> bool {
     ABOUT_USERS.iter().any(|start| key.starts_with(start))
 }
 
-/// The text of the file of the users of SASL; `None` when `zoo.cfg`, whose text this is, names none.
-///
-/// # Errors
-/// It cannot be read.
-pub fn users_text(path: &Path, flags: &Flags, text: &str) -> Result<Option<Secret>, ConfigError> {
-    let found = jaas_text(&Reader::new(path, text, flags))?;
-    Ok(found.map(|(_, text)| Secret(text)))
+/// The contents of the files with logins, to notice their changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LoginFiles {
+    /// The text of the JAAS file.
+    pub jaas: Option<Secret>,
+    /// The directory of SASL users.
+    pub users: Option<BTreeMap<String, Secret>>,
+    /// The password of the super user.
+    pub super_password: Option<Secret>,
+}
+
+impl LoginFiles {
+    /// Reads the files that this text of `zoo.cfg` names.
+    ///
+    /// # Errors
+    /// One cannot be read.
+    pub fn read(path: &Path, flags: &Flags, text: &str) -> Result<Self, ConfigError> {
+        let r = Reader::new(path, text, flags);
+        Ok(Self {
+            jaas: jaas_text(&r)?.map(|(_, text)| Secret(text)),
+            users: password_files::users(&r)?,
+            super_password: password_files::super_password(&r)?,
+        })
+    }
 }
 
 /// Schemes by the class that `authProvider.N` names.
@@ -116,7 +135,12 @@ fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
         return Err(r.bad(OPERATOR, why));
     }
     let all = of_people.into_iter().chain(of_operator);
-    Ok(all.map(|digest| Secret(digest.to_owned())).collect())
+    let mut digests: Vec<Secret> = all.map(|digest| Secret(digest.to_owned())).collect();
+    if let Some(Secret(password)) = password_files::super_password(r)? {
+        let login = format!("super:{password}");
+        digests.push(Secret(digest_algorithm(r)?.identity(login.as_bytes())));
+    }
+    Ok(digests)
 }
 
 fn schemes(r: &Reader, has_secure_port: bool) -> Result<BTreeSet<String>, ConfigError> {
@@ -137,6 +161,9 @@ fn schemes(r: &Reader, has_secure_port: bool) -> Result<BTreeSet<String>, Config
                 value.value
             )),
         }
+    }
+    if r.text(USERS_DIR_KEY).is_some() {
+        schemes.insert("sasl".into());
     }
     if has_secure_port {
         schemes.insert("x509".into());
@@ -307,24 +334,31 @@ fn of_clients(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigEr
     Ok(Some((path, section)))
 }
 
-/// The users of the JAAS file; `None`: clients do not log in by DIGEST-MD5.
+/// The users of the JAAS file and of the directory, which wins; `None`: clients do not log in by DIGEST-MD5.
 fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let super_password = r.text("SASLAuthenticationProvider.superPassword");
-    let Some((path, section)) = of_clients(r)? else {
-        return Ok(None);
+    let of_directory = password_files::users(r)?;
+    let mut users = match (of_clients(r)?, of_directory.is_some()) {
+        (Some((_, Some(section))), _) if section.kerberos.is_none() => section.users,
+        (Some((path, Some(_))), true) => {
+            let why = format!(
+                "clients log in with Kerberos, as {} says, and cannot use passwords too; remove one of the two",
+                path.display()
+            );
+            return Err(r.bad(USERS_DIR_KEY, why));
+        }
+        (_, true) => BTreeMap::new(),
+        (Some((path, None)), false) => {
+            let name = r.text("sasl.serverconfig").unwrap_or("Server");
+            r.warn(format!(
+                "{} has no section {name}: clients cannot log in with SASL",
+                path.display()
+            ));
+            return Ok(None);
+        }
+        (_, false) => return Ok(None),
     };
-    let Some(section) = section else {
-        let name = r.text("sasl.serverconfig").unwrap_or("Server");
-        r.warn(format!(
-            "{} has no section {name}: clients cannot log in with SASL",
-            path.display()
-        ));
-        return Ok(None);
-    };
-    if section.kerberos.is_some() {
-        return Ok(None);
-    }
-    let mut users = section.users;
+    users.extend(of_directory.into_iter().flatten());
     if let Some(password) = super_password {
         users.insert("super".into(), Secret(password.to_owned()));
     }

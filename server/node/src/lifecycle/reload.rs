@@ -2,8 +2,8 @@
 //!
 //! The file is small, so it is simply read again and compared: that follows the symbolic links by which
 //! Kubernetes swaps a mounted ConfigMap. What it says is judged as a whole, as at a start; when anything
-//! is wrong with it, nothing of it is taken, and what is in force stays. The file of the users of SASL is
-//! looked at with it.
+//! is wrong with it, nothing of it is taken, and what is in force stays. The files with logins are
+//! read with it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
-use zk_core::{Credentials, Input, Secret};
+use zk_core::{Credentials, Input};
 
 use crate::config::{
-    ConfigError, JAAS_KEY, PodIdentity, RuntimeSettings, Settings, changed_keys, is_about_users,
-    is_runtime, read_text, revision_of, users_text,
+    ConfigError, JAAS_KEY, LoginFiles, PodIdentity, RuntimeSettings, SUPER_PASSWORD_KEY, Settings,
+    USERS_DIR_KEY, changed_keys, is_about_users, is_runtime, read_text, revision_of,
 };
 use crate::context::ServerContext;
 
@@ -59,15 +59,15 @@ impl InForce {
 struct Seen {
     /// `zoo.cfg`.
     text: String,
-    /// The file of the users of SASL; `None`: there is none, or nobody has looked yet.
-    users: Option<Secret>,
+    /// The files with logins; empty before the first reading.
+    logins: LoginFiles,
 }
 
 /// Looks at the file until the task is ended.
 pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
     let mut last = Seen {
         text: context.settings.text.clone(),
-        users: None,
+        logins: LoginFiles::default(),
     };
     loop {
         tokio::time::sleep(PERIOD).await;
@@ -85,7 +85,7 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
         match look {
             Ok(None) => {}
             Ok(Some((seen, new))) => {
-                take(&context, &last.text, &new).await;
+                take(&context, (&last, &seen.logins), &new).await;
                 last = seen;
             }
             Err(refusal) => refuse(&context, refusal),
@@ -107,25 +107,38 @@ fn look(
         revision: revision_of(path, flags, &text),
         error: e.to_string(),
     };
-    let users = users_text(path, flags, &text).map_err(refusal)?;
-    if known.is_some_and(|known| known.text == text && known.users == users) {
+    let logins = LoginFiles::read(path, flags, &text).map_err(refusal)?;
+    if known.is_some_and(|known| known.text == text && known.logins == logins) {
         return Ok(None);
     }
     let settings = Settings::load(path, pod, flags).map_err(refusal)?;
     let text = settings.text.clone();
-    Ok(Some((Seen { text, users }, settings)))
+    Ok(Some((Seen { text, logins }, settings)))
 }
 
 /// Takes what may be taken, and tells what has to wait.
-async fn take(context: &ServerContext, last: &str, new: &Settings) {
+async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new: &Settings) {
     let (path, flags) = (context.settings.path.as_path(), &context.settings.flags);
     let may_change = |key: &String| is_runtime(key);
-    let since_last = changed_keys(path, flags, last, &new.text);
+    let since_last = changed_keys(path, flags, &last.text, &new.text);
     let since_start = changed_keys(path, flags, &context.settings.text, &new.text);
     let pending: Vec<String> = since_start.into_iter().filter(|k| !may_change(k)).collect();
     let before = Arc::clone(&context.in_force());
     let settings = with_users(new, &before.settings, &pending);
-    let users = (!settings.has_users_of(&before.settings)).then_some(JAAS_KEY);
+    let new_users = !settings.has_users_of(&before.settings);
+    let new_super = settings.credentials.super_digests != before.settings.credentials.super_digests;
+    let old = &last.logins;
+    let files = [
+        (JAAS_KEY, new_users && logins.jaas != old.jaas),
+        (USERS_DIR_KEY, new_users && logins.users != old.users),
+        (
+            SUPER_PASSWORD_KEY,
+            new_super && logins.super_password != old.super_password,
+        ),
+    ];
+    let users = files
+        .into_iter()
+        .filter_map(|(key, changed)| changed.then_some(key));
     let taken = since_last.iter().filter(|k| may_change(k));
     let taken: Vec<&str> = taken.map(String::as_str).chain(users).collect();
     // First of all: who reads that the settings are in force may log in by them at once.

@@ -188,6 +188,50 @@ fn users_of_sasl_change_while_it_runs() {
 }
 
 #[test]
+fn passwords_in_files_change_while_it_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let (users, root) = (dir.path().join("users"), dir.path().join("super"));
+    std::fs::create_dir(&users).unwrap();
+    let write_user = |name: &str, password: &str| {
+        std::fs::write(users.join(".new"), password).unwrap();
+        std::fs::rename(users.join(".new"), users.join(name)).unwrap();
+    };
+    write_user("bob", "old\n");
+    swap(&root, "one\n");
+    let setup = Setup::start(&format!(
+        "quorate.settings.revision=one\nquorate.sasl.usersDir={}\nquorate.superPasswordFile={}\n",
+        users.display(),
+        root.display()
+    ));
+    let server = &setup.server;
+    assert!(is_proven(server, "bob", "old") && !is_proven(server, "bob", "new"));
+    let create = CreateRequest {
+        path: "/a".into(),
+        data: Some(Bytes::new()),
+        acl: Some(vec![Acl {
+            perms: 31,
+            id: Id::new("sasl", "bob"),
+        }]),
+        flags: 0,
+        ttl_ms: NO_TTL,
+    };
+    let (mut admin, op) = (log_in(server, "super:one"), CreateOp::Create);
+    let created = admin.call(&Request::Create { create, op }).unwrap();
+    assert_eq!(created.error, 0);
+    assert!(reads(&mut admin).is_ok());
+
+    write_user("eve", "hers");
+    std::fs::remove_file(users.join("bob")).unwrap();
+    swap(&root, "two");
+    wait_for("the new passwords", || {
+        let is_super = reads(&mut log_in(server, "super:two")).is_ok();
+        (is_super && !is_proven(server, "bob", "old")).then_some(())
+    });
+    assert!(is_proven(server, "eve", "hers"));
+    assert_eq!(reads(&mut admin), Err(-102));
+}
+
+#[test]
 fn servers_come_to_know_each_other_by_another_password() {
     let dir = tempfile::tempdir().unwrap();
     let users = dir.path().join("peers.conf");

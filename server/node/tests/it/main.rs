@@ -36,6 +36,7 @@ mod refusals;
 mod released;
 mod reload;
 mod restores;
+mod sidecars;
 mod standalone;
 mod stores;
 mod tls;

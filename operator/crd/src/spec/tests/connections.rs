@@ -43,7 +43,7 @@ fn tls_that_cannot_be_is_refused() {
 }
 
 #[test]
-fn tls_between_servers_stays_as_it_began() {
+fn tls_between_servers_stays_until_the_operator_reports_a_phase() {
     use {ClientTlsMode as Client, PeerTlsMode as Peer};
     let update = |old: Option<Tls>, new: Option<Tls>, expected| {
         let object = |tls| {
@@ -86,6 +86,53 @@ fn tls_between_servers_stays_as_it_began() {
     update(signed("a"), signed("b"), kept);
     update(signed("a"), peers(), kept);
     update(given("a"), signed("a"), kept);
+}
+
+#[test]
+fn tls_between_servers_can_be_changed_only_while_it_is_disabled() {
+    use crate::PeerTlsPhase::{Accept, Disabled, Prefer, Require};
+    let given = |secret| {
+        Some(tls(
+            ClientTlsMode::Allow,
+            PeerTlsMode::Require,
+            Some(secret),
+        ))
+    };
+    for (old, new, phase, expected) in [
+        (None, given("a"), Disabled, None),
+        (given("a"), None, Disabled, None),
+        (given("a"), given("b"), Disabled, None),
+        (given("a"), None, Accept, Some("cannot be turned off")),
+        (given("a"), None, Require, Some("cannot be turned off")),
+        (given("a"), given("b"), Prefer, Some("both CAs in ca.crt")),
+    ] {
+        let mut before = ensemble(3);
+        before.status.as_mut().unwrap().peer_tls = Some(phase);
+        let mut after = before.clone();
+        (before.spec.tls, after.spec.tls) = (old, new);
+        let found = validate_cel_update(&after, &before);
+        check(found.map_err(|errors| errors.to_string()), expected);
+    }
+}
+
+#[test]
+fn passwords_come_from_two_secrets_that_are_meant_for_servers() {
+    for (users, super_user, expected) in [
+        ("a-quorate-files", "b-quorate-files", None),
+        ("a", "b-quorate-files", Some("ends in -quorate-files")),
+        ("a-quorate-files", "b", Some("ends in -quorate-files")),
+        (
+            "a-quorate-files",
+            "a-quorate-files",
+            Some("a second Secret"),
+        ),
+    ] {
+        let auth = Auth {
+            users_secret_name: Some(users.to_owned()),
+            super_user_secret_name: Some(super_user.to_owned()),
+        };
+        check_create(|o| o.spec.auth = Some(auth), expected);
+    }
 }
 
 fn named_issuer(name: &str) -> IssuerRef {

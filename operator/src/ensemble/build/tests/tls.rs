@@ -49,6 +49,7 @@ fn tls_is_in_the_settings_of_those_that_asked_for_it() {
         ]
     );
     ensemble.tls.peer = quorate_crd::PeerTlsMode::Disabled;
+    ensemble.tls.peer_phase = ensemble.tls.peer.into();
     ensemble.tls.client = ClientTlsMode::Require;
     let asked = ("ssl.clientAuth".to_owned(), "want".to_owned());
     ensemble.config.extend([asked]);

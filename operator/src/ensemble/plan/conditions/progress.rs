@@ -53,6 +53,7 @@ impl Facts<'_> {
         }
         let moves = self.observers_progressing(&condition);
         let moves = moves
+            .or_else(|| self.peer_tls(condition_type::PROGRESSING))
             .or_else(|| self.settings(condition_type::PROGRESSING))
             .or_else(|| self.volumes(condition_type::PROGRESSING));
         if let Some(progressing) = moves {

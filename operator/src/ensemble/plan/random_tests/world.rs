@@ -23,6 +23,7 @@ use crate::ensemble::plan::{Plan, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::Origin;
 use crate::ensemble::validate::observers::ObserverSpec;
+use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::fixtures::valid;
 use crate::members::MemberReport;
 
@@ -198,7 +199,10 @@ impl World {
             recovery: self.recovery.clone(),
             recovery_request: self.request.clone(),
             origin: self.origin.clone(),
-            storage_size: gib(self.wish.size),
+            storage: VolumeSpec {
+                size: gib(self.wish.size),
+                ..self.spare.storage.clone()
+            },
             observers: ObserverSpec {
                 groups: observers::groups(self.wish.observers),
                 ..ObserverSpec::default()

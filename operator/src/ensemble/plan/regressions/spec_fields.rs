@@ -3,12 +3,17 @@
 use super::*;
 
 /// One change of each field.
-const CHANGES: [fn(&mut ZkEnsembleSpec); 46] = [
+const CHANGES: [fn(&mut ZkEnsembleSpec); 49] = [
     |spec| spec.image = Some("other".to_owned()),
     |spec| spec.voters.replicas = 5,
     |spec| spec.voters.storage.size = "2Gi".to_owned(),
     |spec| spec.voters.storage.storage_class_name = Some("fast".to_owned()),
     |spec| spec.voters.resources = Some(quorate_crd::Resources::default()),
+    |spec| spec.voters.log_storage = Some(spec.voters.storage.clone()),
+    |spec| spec.auth.get_or_insert_default().users_secret_name = Some("a-quorate-files".into()),
+    |spec| {
+        spec.auth.get_or_insert_default().super_user_secret_name = Some("a-quorate-files".into())
+    },
     |spec| drop(spec.config.insert("snapCount".to_owned(), "7".to_owned())),
     |spec| spec.voters.spread = Spread::Required,
     |spec| {
@@ -166,6 +171,26 @@ fn zone(spec: &mut ZkEnsembleSpec) -> &mut ObserverZone {
     observers(spec).zones.last_mut().unwrap()
 }
 
+/// As the test below, for the voters.
+fn name_fields_of_voters() {
+    let Voters {
+        replicas: _,
+        storage:
+            Storage {
+                size: _,
+                storage_class_name: _,
+                // They are patched into the claims: see the cluster check of platforms.
+                labels: _,
+                annotations: _,
+            },
+        log_storage: _,
+        resources: _,
+        spread: _,
+        replace_unavailable_after: _,
+        template: _,
+    } = ensemble(3).spec.voters;
+}
+
 /// As the test below, for the parts of the spec about how clients and servers connect.
 fn name_fields_of_connections() {
     let Tls {
@@ -208,24 +233,16 @@ fn every_field_of_the_spec_has_an_effect() {
     let mut object = ensemble(3);
     observers(&mut object.spec);
     name_fields_of_connections();
+    name_fields_of_voters();
     let ZkEnsembleSpec {
         image: _,
         suspend: _,
-        voters:
-            Voters {
-                replicas: _,
-                storage:
-                    Storage {
-                        size: _,
-                        storage_class_name: _,
-                    },
-                resources: _,
-                spread: _,
-                replace_unavailable_after: _,
-                template: _,
-            },
+        voters: _,
+        auth: _,
         observers: Some(of_observers),
         tls: _,
+        // See the tests in build/containers.rs.
+        client_service: _,
         listeners: _,
         volumes: _,
         backup: _,

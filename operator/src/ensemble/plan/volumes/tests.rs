@@ -15,10 +15,9 @@ fn size(text: &str) -> Size {
 
 /// Three voters on 1Gi, whose volumes are to grow to 2Gi.
 fn larger() -> ValidatedEnsemble {
-    ValidatedEnsemble {
-        storage_size: size("2Gi"),
-        ..valid(3)
-    }
+    let mut ensemble = valid(3);
+    ensemble.storage.size = size("2Gi");
+    ensemble
 }
 
 /// The same as it was found, with 1Gi.
@@ -62,6 +61,32 @@ fn check(name: &str, change: impl FnOnce(&mut Observed), expected: &str) {
 fn condition<'a>(plan: &'a Plan, kind: &str) -> &'a Condition {
     let mut conditions = plan.conditions.iter();
     conditions.find(|condition| condition.kind == kind).unwrap()
+}
+
+#[test]
+fn log_volumes_grow_too_and_survive_the_new_set() {
+    let mut object = crate::fixtures::ensemble(3);
+    object.spec.voters.log_storage = Some(object.spec.voters.storage.clone());
+    let validated = crate::ensemble::validate::validate(&object, &crate::fixtures::defaults());
+    let mut ensemble = validated.unwrap().unwrap();
+    let mut observed = healthy(&ensemble, 2);
+    ensemble.log_storage.as_mut().unwrap().size = size("2Gi");
+    for id in 1..=3 {
+        let plan = whole(&ensemble, &observed, now());
+        assert_eq!(plan.claims.log_size, Some(Quantity("1Gi".to_owned())));
+        let log = observed.log_volumes.get_mut(&id).unwrap();
+        let wanted = format!("txlog-demo-voter-{}", id - 1);
+        assert!(matches!(plan.step, Some(Step::GrowVolume { claim, .. }) if claim == wanted));
+        (log.requested, log.capacity, log.owned) = (size("2Gi"), Some(size("2Gi")), id == 3);
+    }
+    let waiting = said(&whole(&ensemble, &observed, now()));
+    assert!(
+        waiting.contains("txlog-demo-voter-2 would survive"),
+        "{waiting}"
+    );
+    observed.log_volumes.get_mut(&3).unwrap().owned = false;
+    let step = whole(&ensemble, &observed, now()).step;
+    assert!(matches!(step, Some(Step::RecreateSet { .. })), "{step:?}");
 }
 
 #[test]

@@ -185,6 +185,8 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("quorate.migration.to.N", Prefixed),
     ("quorate.settings.revision", Prefixed),
     ("quorate.operatorDigest", Prefixed),
+    ("quorate.superPasswordFile", Prefixed),
+    ("quorate.sasl.usersDir", Prefixed),
     ("quorate.handOver", Prefixed),
     ("quorate.heartbeat.timeoutMs", Prefixed),
     ("quorate.plainClientPort", Prefixed),

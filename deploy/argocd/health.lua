@@ -1,0 +1,22 @@
+-- Argo CD's health check for a ZkEnsemble. See docs/platforms.md.
+
+local status = obj.status or {}
+if status.observedGeneration ~= obj.metadata.generation then
+  return {status = "Progressing", message = "waiting for the operator"}
+end
+
+local conditions = {}
+for _, condition in ipairs(status.conditions or {}) do
+  conditions[condition.type] = condition
+end
+local ready = conditions.Ready or {message = "waiting for the operator"}
+local degraded = conditions.Degraded or {}
+
+if degraded.status == "True" then
+  return {status = "Degraded", message = degraded.message}
+elseif obj.spec.suspend then
+  return {status = "Suspended", message = ready.message}
+elseif ready.status == "True" then
+  return {status = "Healthy", message = ready.message}
+end
+return {status = "Progressing", message = ready.message}

@@ -1,0 +1,19 @@
+# An ensemble with TLS between its servers, passwords from Secrets, and a separate volume for the transaction log.
+# Create the Secrets first:
+#
+#   kubectl create secret generic orders-users-quorate-files --from-literal=solr=PASSWORD
+#   kubectl create secret generic orders-super-quorate-files --from-literal=password=PASSWORD
+apiVersion: quorate.dev/v1alpha1
+kind: ZkEnsemble
+metadata:
+  name: orders
+spec:
+  auth:
+    usersSecretName: orders-users-quorate-files
+    superUserSecretName: orders-super-quorate-files
+  tls:
+    peer: {mode: Require}
+  voters:
+    replicas: 3
+    storage: {size: 1Gi}
+    logStorage: {size: 1Gi}

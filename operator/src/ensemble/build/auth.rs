@@ -1,0 +1,61 @@
+//! The Secrets with passwords, as volumes and settings.
+
+use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
+use quorate_crd::Auth;
+
+use super::statefulset::mount;
+
+/// How one Secret reaches the server. The kubelet updates only whole directories.
+struct Source {
+    volume: &'static str,
+    directory: &'static str,
+    /// The only key of the Secret that is mounted; `None` for all.
+    key: Option<&'static str>,
+    setting: (&'static str, &'static str),
+}
+
+const USERS: Source = Source {
+    volume: "quorate-users",
+    directory: "/quorate-auth/users",
+    key: None,
+    setting: ("quorate.sasl.usersDir", "/quorate-auth/users"),
+};
+
+const SUPER_USER: Source = Source {
+    volume: "quorate-super-user",
+    directory: "/quorate-auth/super",
+    key: Some("password"),
+    setting: ("quorate.superPasswordFile", "/quorate-auth/super/password"),
+};
+
+fn sources(auth: &Auth) -> impl Iterator<Item = (&String, &'static Source)> {
+    let users = auth.users_secret_name.iter().zip([&USERS]);
+    users.chain(auth.super_user_secret_name.iter().zip([&SUPER_USER]))
+}
+
+pub(super) fn settings(auth: &Auth) -> impl Iterator<Item = (&str, &str)> {
+    sources(auth).map(|(_, source)| source.setting)
+}
+
+pub(super) fn volumes(auth: &Auth) -> impl Iterator<Item = Volume> {
+    sources(auth).map(|(secret, source)| Volume {
+        name: source.volume.to_owned(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(secret.clone()),
+            default_mode: Some(0o440),
+            items: source.key.map(|key| {
+                vec![KeyToPath {
+                    key: key.to_owned(),
+                    path: key.to_owned(),
+                    mode: None,
+                }]
+            }),
+            optional: None,
+        }),
+        ..Volume::default()
+    })
+}
+
+pub(super) fn mounts(auth: &Auth) -> impl Iterator<Item = VolumeMount> {
+    sources(auth).map(|(_, source)| mount(source.volume, source.directory, Some(true)))
+}

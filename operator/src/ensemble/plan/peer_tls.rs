@@ -1,0 +1,164 @@
+//! Turns on TLS between the servers of a running ensemble, with one rolling restart for each phase.
+//!
+//! Invariant: running servers are at most one phase apart, so any two can connect. The phase is recorded in the status
+//! before any object changes. It advances only when every server has shown that it runs with the current one. The pod's
+//! revision is no such evidence, because the kubelet may have mounted an outdated ConfigMap.
+
+use std::borrow::Cow;
+
+use quorate_crd::{PeerTlsMode, PeerTlsPhase, condition_type};
+
+use super::conditions::Facts;
+use crate::ensemble::build::settings_revision;
+use crate::ensemble::certificates;
+use crate::ensemble::condition::{Condition, ConditionStatus};
+use crate::ensemble::observe::{Observed, ServerPod};
+use crate::ensemble::validate::ValidatedEnsemble;
+
+/// The ensemble in its next phase, if that is safe now.
+pub(super) fn advanced<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    observed: &Observed,
+) -> Cow<'a, ValidatedEnsemble> {
+    let may_change = !ensemble.suspend
+        && ensemble.tls.peer == PeerTlsMode::Require
+        && certificates::usable(ensemble, observed.certificates.as_ref());
+    let phase = ensemble.tls.peer_phase;
+    let next = match phase {
+        PeerTlsPhase::Disabled => PeerTlsPhase::Accept,
+        PeerTlsPhase::Accept => PeerTlsPhase::Prefer,
+        PeerTlsPhase::Prefer | PeerTlsPhase::Require => PeerTlsPhase::Require,
+    };
+    let is_complete = || phase == PeerTlsPhase::Disabled || lagging(ensemble, observed).is_none();
+    if next == phase || !may_change || !is_complete() {
+        return Cow::Borrowed(ensemble);
+    }
+    let mut ensemble = ensemble.clone();
+    ensemble.tls.peer_phase = next;
+    Cow::Owned(ensemble)
+}
+
+/// A pod that may run with the previous phase. One without an address has no process yet, and starts with the current
+/// file or a later one. A voter is always awaited: the next rollout needs it anyway.
+fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
+    let revision = settings_revision(ensemble);
+    let is_current = |pod: &ServerPod| {
+        let settings = pod.report.as_ref().and_then(|r| r.settings.as_ref());
+        settings.is_some_and(|s| s.revision == revision && s.pending.is_empty())
+    };
+    let members = ensemble
+        .recorded
+        .clone()
+        .unwrap_or_else(|| ensemble.founders());
+    let is_missing = |id: &&u8| !observed.voters.get(id).is_some_and(is_current);
+    let voter = members.voters.iter().find(is_missing);
+    voter.map(|id| ensemble.pod_of(*id)).or_else(|| {
+        let mut pods = observed.all().map(|(_, pod)| pod);
+        let pod = pods.find(|pod| pod.ip.is_some() && !is_current(pod))?;
+        Some(pod.pod.clone())
+    })
+}
+
+impl Facts<'_> {
+    /// `Ready` or `Progressing` while the servers are not in the last phase.
+    pub(super) fn peer_tls(&self, kind: &'static str) -> Option<Condition> {
+        let phase = self.ensemble.tls.peer_phase;
+        if phase == self.ensemble.tls.peer.into() {
+            return None;
+        }
+        let message = match (phase, lagging(self.ensemble, self.observed)) {
+            (PeerTlsPhase::Accept | PeerTlsPhase::Prefer, Some(pod)) => format!(
+                "waiting until {pod} runs with the phase {phase:?} of TLS between servers; delete the pod if it does \
+                 not within five minutes"
+            ),
+            _ => "TLS between servers needs a usable certificate and tls.peer.mode Require"
+                .to_owned(),
+        };
+        let status = match kind == condition_type::PROGRESSING {
+            true => ConditionStatus::True,
+            false => ConditionStatus::False,
+        };
+        Some(Condition::new(kind, status, "EnablingPeerTls", message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use PeerTlsPhase::{Accept, Disabled, Prefer, Require};
+
+    use super::*;
+    use crate::ensemble::certificates::{Certificate, Certificates, Leaf, Seen};
+    use crate::ensemble::plan::plan;
+    use crate::ensemble::plan::tests::condition;
+    use crate::fixtures::{healthy, now, seconds_ago, valid_with_backup, valid_with_tls};
+
+    /// An ensemble with a backup, all of whose servers run with this phase.
+    fn in_phase(phase: PeerTlsPhase) -> (ValidatedEnsemble, Observed) {
+        let mut ensemble = valid_with_backup();
+        ensemble.tls = valid_with_tls(None).tls;
+        ensemble.tls.peer_phase = phase;
+        let mut observed = healthy(&ensemble, 2);
+        observed.certificates = Some(Certificates {
+            authority: Seen::Absent,
+            leaf: Seen::Usable(Leaf {
+                certificate: Certificate {
+                    not_before: seconds_ago(100),
+                    not_after: seconds_ago(-10_000_000),
+                    names: Default::default(),
+                },
+                authorities: 1,
+                trusted: true,
+                trusted_since: None,
+                signed: true,
+            }),
+            request: None,
+            refused: None,
+        });
+        (ensemble, observed)
+    }
+
+    #[test]
+    fn each_phase_is_rolled_out_before_the_next() {
+        for (phase, next) in [(Disabled, Accept), (Accept, Prefer), (Prefer, Require)] {
+            let (ensemble, observed) = in_phase(phase);
+            let first = plan(&ensemble, &observed, now());
+            assert_eq!(first.peer_tls, next);
+            let ready = condition(&first, condition_type::READY);
+            assert_eq!(ready.reason, "UpdatingObjects");
+            // The servers' reports are still those of the previous phase.
+            assert_eq!(plan(&in_phase(next).0, &observed, now()).peer_tls, next);
+        }
+        let (ensemble, observed) = in_phase(Require);
+        assert!(plan(&ensemble, &observed, now()).rests);
+    }
+
+    #[test]
+    fn a_server_without_evidence_holds_the_phase() {
+        let (ensemble, observed) = in_phase(Accept);
+        let mut stale = observed.clone();
+        let report = stale.voter_mut(3).report.as_mut().unwrap();
+        report.settings.as_mut().unwrap().pending = vec!["portUnification".to_owned()];
+        let mut silent_backup = observed.clone();
+        silent_backup.backup.pod.as_mut().unwrap().report = None;
+        let away = [observed.clone().silent(1), observed.missing(3)];
+        for observed in away.iter().chain([&stale, &silent_backup]) {
+            let held = plan(&ensemble, observed, now());
+            assert_eq!((held.peer_tls, held.rests), (Accept, false));
+        }
+        let held = plan(&ensemble, &stale, now());
+        let message = &condition(&held, condition_type::READY).message;
+        assert!(message.contains("until demo-voter-2 runs"), "{message}");
+    }
+
+    #[test]
+    fn nothing_begins_without_a_certificate_or_while_suspended() {
+        let (mut ensemble, mut observed) = in_phase(Disabled);
+        ensemble.suspend = true;
+        assert_eq!(plan(&ensemble, &observed, now()).peer_tls, Disabled);
+        (ensemble.suspend, observed.certificates) = (false, None);
+        let waiting = plan(&ensemble, &observed, now());
+        assert_eq!(waiting.peer_tls, Disabled);
+        let ready = condition(&waiting, condition_type::READY);
+        assert_eq!(ready.reason, "EnablingPeerTls");
+    }
+}

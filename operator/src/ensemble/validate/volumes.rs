@@ -1,0 +1,66 @@
+//! The volumes of a voter.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use quorate_crd::{Storage, Voters};
+
+use super::{InvalidSpec, ValidatedEnsemble};
+use crate::quantity::Size;
+
+/// Name of the volume with the data.
+pub(in crate::ensemble) const DATA_VOLUME: &str = "data";
+
+/// Name of the separate volume with the transaction log.
+pub(in crate::ensemble) const LOG_VOLUME: &str = "txlog";
+
+/// One claim template.
+#[derive(Clone, Debug)]
+pub struct VolumeSpec {
+    /// Name of the volume in the pod, and prefix of the claims' names.
+    pub name: &'static str,
+    /// Requested size.
+    pub size: Size,
+    /// StorageClass; `None` for the cluster's default.
+    pub class: Option<String>,
+    /// Labels of the claims.
+    pub labels: BTreeMap<String, String>,
+    /// Annotations of the claims.
+    pub annotations: BTreeMap<String, String>,
+}
+
+impl VolumeSpec {
+    /// The data volume, and the log volume if there is one.
+    pub(super) fn read(voters: &Voters) -> Result<(Self, Option<Self>), InvalidSpec> {
+        let mut files = voters.template.iter().flat_map(|t| &t.volumes);
+        if voters.log_storage.is_some() && files.any(|volume| volume.name == LOG_VOLUME) {
+            return Err(InvalidSpec::VolumeName(LOG_VOLUME));
+        }
+        let log = voters.log_storage.as_ref();
+        let log = log.map(|log| Self::new(LOG_VOLUME, log)).transpose()?;
+        Ok((Self::new(DATA_VOLUME, &voters.storage)?, log))
+    }
+
+    fn new(name: &'static str, storage: &Storage) -> Result<Self, InvalidSpec> {
+        let size = Size::parse(&Quantity(storage.size.clone()));
+        Ok(Self {
+            name,
+            size: size.ok_or_else(|| InvalidSpec::StorageSize(storage.size.clone()))?,
+            class: storage.storage_class_name.clone(),
+            labels: storage.labels.clone(),
+            annotations: storage.annotations.clone(),
+        })
+    }
+
+    /// Name of the claim of a pod.
+    pub fn claim_of(&self, pod: &str) -> String {
+        format!("{}-{pod}", self.name)
+    }
+}
+
+impl ValidatedEnsemble {
+    /// The claim templates of a voter, the data first.
+    pub fn volume_specs(&self) -> impl Iterator<Item = &VolumeSpec> {
+        std::iter::once(&self.storage).chain(&self.log_storage)
+    }
+}

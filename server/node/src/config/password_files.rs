@@ -1,0 +1,116 @@
+//! Passwords in plain files, as a mounted Secret provides them.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::path::Path;
+
+use zk_core::Secret;
+
+use super::error::ConfigError;
+use super::reader::Reader;
+use crate::text_file::text_of;
+
+/// Names a directory with one file for each SASL user.
+pub const USERS_DIR_KEY: &str = "quorate.sasl.usersDir";
+
+/// Names a file with the password of the digest user `super`.
+pub const SUPER_PASSWORD_KEY: &str = "quorate.superPasswordFile";
+
+/// The files are read every second.
+const USERS_MAX: usize = 1000;
+const FILE_LEN_MAX: u64 = 4096;
+
+/// The users and passwords of [`USERS_DIR_KEY`]. Hidden entries are skipped: the kubelet keeps its own there.
+pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
+    let Some(dir) = r.absolute_path(USERS_DIR_KEY, "/etc/zookeeper/users")? else {
+        return Ok(None);
+    };
+    let failed = |error: io::Error| unreadable(r, USERS_DIR_KEY, &dir, &error);
+    let mut users = BTreeMap::new();
+    for (count, entry) in std::fs::read_dir(&dir).map_err(failed)?.enumerate() {
+        if count >= USERS_MAX {
+            let why =
+                format!("it has more than {USERS_MAX} files; use a JAAS file for so many users");
+            return Err(r.bad(USERS_DIR_KEY, why));
+        }
+        let entry = entry.map_err(failed)?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !name.starts_with('.') {
+            users.insert(name, password(r, USERS_DIR_KEY, &entry.path())?);
+        }
+    }
+    Ok(Some(users))
+}
+
+/// The password in the file of [`SUPER_PASSWORD_KEY`].
+pub(super) fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> {
+    let file = r.absolute_path(SUPER_PASSWORD_KEY, "/etc/zookeeper/super")?;
+    file.map(|file| password(r, SUPER_PASSWORD_KEY, &file))
+        .transpose()
+}
+
+/// Line breaks at the end, as editors and `echo` add them, are not part of a password.
+fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
+    let refused = |why: &str| r.bad(key, format!("{} {why}", file.display()));
+    let failed = |error: io::Error| unreadable(r, key, file, &error);
+    // Opening a named pipe would block.
+    let metadata = std::fs::metadata(file).map_err(failed)?;
+    if !metadata.is_file() || metadata.len() > FILE_LEN_MAX {
+        let why =
+            format!("is not a file of at most {FILE_LEN_MAX} bytes; it must hold one password");
+        return Err(refused(&why));
+    }
+    let mut raw = Vec::new();
+    let opened = std::fs::File::open(file).map_err(failed)?;
+    let read = opened.take(FILE_LEN_MAX).read_to_end(&mut raw);
+    read.map_err(failed)?;
+    match text_of(&raw).trim_end_matches('\n') {
+        "" => Err(refused("is empty; write a password into it")),
+        text if text.contains('\n') => Err(refused("has several lines; write only the password")),
+        text => Ok(Secret(text.to_owned())),
+    }
+}
+
+fn unreadable(r: &Reader, key: &str, path: &Path, error: &io::Error) -> ConfigError {
+    let path = path.display();
+    let why = format!("cannot read {path}: {error}; check the path and its permissions");
+    r.bad(key, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Flags;
+
+    fn password_of(content: &[u8]) -> Result<String, String> {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("bob"), content).unwrap();
+        std::fs::create_dir(dir.path().join("..data")).unwrap();
+        let text = format!("{USERS_DIR_KEY}={}", dir.path().display());
+        let reader = Reader::new(Path::new("zoo.cfg"), &text, &Flags::default());
+        let mut found = users(&reader).map_err(|e| e.to_string())?.unwrap();
+        assert_eq!(found.len(), 1);
+        Ok(found.remove("bob").unwrap().0)
+    }
+
+    #[test]
+    fn saved_files_read_like_clean_ones() {
+        let utf16 = b"\xff\xfea\0 \0b\0\r\0\n\0";
+        for saved in [&b"a b"[..], b"a b\n", b"\xef\xbb\xbfa b\r\n", utf16] {
+            assert_eq!(password_of(saved).as_deref(), Ok("a b"));
+        }
+    }
+
+    #[test]
+    fn a_bad_file_is_named_without_its_content() {
+        let long = b"hush".repeat(2000);
+        for (content, why) in [
+            (&b"\n"[..], "bob is empty"),
+            (b"hush\nhush", "bob has several lines"),
+            (&long, "bob is not a file of at most"),
+        ] {
+            let error = password_of(content).unwrap_err();
+            assert!(error.contains(why) && !error.contains("hush"), "{error}");
+        }
+    }
+}
