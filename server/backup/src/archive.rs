@@ -82,9 +82,9 @@ pub struct Archive {
     audited_at: Option<Timestamp>,
     /// The paths of objects that are missing or damaged, and have not been replaced.
     lost: BTreeSet<String>,
-    /// Those of `lost` that a read-back has found, which a listing cannot see.
+    /// The paths in `lost` whose content failed a read-back. A listing shows these objects as intact.
     damaged: BTreeSet<String>,
-    /// Those of `lost` that the server's files cannot replace.
+    /// The paths in `lost` that cannot be uploaded again from the server's files.
     irreplaceable: BTreeSet<String>,
     /// Whether the newest state cannot be restored without a new snapshot.
     is_broken: bool,

@@ -44,7 +44,7 @@ impl Progress for () {}
 pub struct Reader {
     /// Where the backup is.
     pub store: Store,
-    /// The keys, if it is encrypted.
+    /// The decryption keys, for an encrypted backup.
     pub keys: Option<Arc<Keys>>,
     /// The observer of downloads.
     pub progress: Arc<dyn Progress>,

@@ -37,7 +37,7 @@ pub(super) fn security_context(
 
 pub(super) fn variable(variable: &Variable) -> EnvVar {
     let source = variable.value_from.clone().map(|mut source| {
-        // The API server fills it in.
+        // Set the API server's default, so that the stored template equals ours.
         if let Some(field) = &mut source.field_ref {
             field.api_version.get_or_insert_with(|| "v1".to_owned());
         }
@@ -55,7 +55,7 @@ pub(super) fn variable(variable: &Variable) -> EnvVar {
     }
 }
 
-/// Some of the template's containers.
+/// Builds the template's sidecars or init containers.
 pub(super) fn extra(template: &Template, containers: &[ExtraContainer]) -> Vec<Container> {
     let is_writable =
         |name: &str| (template.volumes.iter()).any(|v| v.name == name && v.empty_dir.is_some());

@@ -63,7 +63,7 @@ impl Archive {
         self.irreplaceable.retain(|path| lost.contains(path));
         self.damaged.retain(|path| lost.contains(path));
         (self.lost, self.audited_at) = (lost, Some(self.now));
-        // Otherwise the repair decides.
+        // While a repair is pending, its outcome decides whether the backup is broken.
         self.is_broken |= !self.has_repairs() && !self.newest_is_sound();
         self.is_broken |= self.has_lost_records(&stored);
         Ok(Some(stored))
