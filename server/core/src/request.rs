@@ -1,18 +1,18 @@
-//! The request pipeline.
+//! The request pipeline: the path of a client request from its frame to its reply.
 //!
 //! ```text
-//! client frame -> clients (one queue for each) ----read--> read (the tree as it is) --> reply
+//! client frame -> clients (a queue per connection) --read--> read (applied tree) --> reply
 //!                    |
 //!                  write
 //!                    v
 //!   leader: prep (tree + outstanding changes -> txn) -> broadcast -> commit -> apply
 //!   learner: REQUEST to the leader ........................ COMMIT or INFORM -> apply
 //!                                                                               |
-//!               clients: events first, then the reply, then reads that waited <-+
+//!         clients: watch events first, then the reply, then the queued reads <--+
 //! ```
 //!
-//! An auth packet and a SASL token are taken as they come, so that the requests behind them see the
-//! new identity; their answers wait for their turn in the queue like all others.
+//! Auth packets and SASL tokens take effect without waiting for earlier replies, so that the requests behind them run
+//! with the new identity. Their own replies are still sent in queue order.
 
 pub(crate) mod acl;
 pub(crate) mod auth;

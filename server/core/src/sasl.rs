@@ -1,5 +1,7 @@
-//! DIGEST-MD5 for whoever needs it beside clients: servers prove their names to each other with it. And what the
-//! shell makes of tokens of GSSAPI, which need a clock and keys of a file.
+//! SASL authentication.
+//!
+//! DIGEST-MD5 is implemented here, both for clients and between servers. GSSAPI needs a clock and a keytab, so the IO
+//! shell verifies those tokens and passes the result to the core as a [`SaslOutcome`].
 
 mod digest_md5;
 
@@ -7,18 +9,18 @@ use bytes::Bytes;
 
 pub use digest_md5::{Client, DigestMd5, NONCE_LEN, NotProven, Service, Step};
 
-/// What became of a client's token that the shell judged.
+/// The result of verifying one SASL token from a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Judged {
-    /// The client has to answer this.
+    /// The exchange continues: send this challenge to the client.
     Challenge(Bytes),
-    /// The exchange is complete.
+    /// The client has authenticated.
     Proven {
-        /// Who it is.
+        /// The authenticated user name.
         user: String,
-        /// The last word to the client, where there is one.
+        /// The server's final token for the client, if the mechanism has one.
         answer: Option<Bytes>,
     },
-    /// The client has not proved its name, and gets no second attempt.
+    /// Authentication failed. The client gets no second attempt on this connection.
     Refused,
 }

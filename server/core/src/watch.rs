@@ -1,7 +1,8 @@
-//! Watches: who wants to know of what, and what they are notified of.
+//! Watches: their registration, and the events that changes to the tree trigger.
 //!
-//! They belong to a connection, live on one server only and are never replicated. Whether the
-//! watcher may know is asked when there is something to tell, and not when the watch is set.
+//! A watch belongs to one connection, exists only on that connection's server, and is never replicated. The watcher's
+//! READ permission is checked each time that a watch fires. addWatch and setWatches register watches without an ACL
+//! check.
 
 mod catch_up;
 mod fire;

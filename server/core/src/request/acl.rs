@@ -1,6 +1,7 @@
-//! Who may do what: the ACL check, and the fix-up of lists that clients send
-//! (`PrepRequestProcessor.fixupACL`, `ZooKeeperServer.checkACL`, the providers of
-//! `org.apache.zookeeper.server.auth`).
+//! ACL checks, and the validation and normalization of the ACLs that clients send.
+//!
+//! Mirrors Apache's `ZooKeeperServer.checkACL`, `PrepRequestProcessor.fixupACL` and the providers in
+//! `org.apache.zookeeper.server.auth`.
 
 mod names;
 
@@ -11,10 +12,10 @@ use zk_wire::{Acl, Id};
 
 use crate::config::AuthSettings;
 
-/// Schemes whose identities are more than an address, and stand in for `auth`.
+/// Schemes that authenticate a client, unlike `ip`. An `auth` ACL entry expands to the identities of these schemes.
 const AUTHENTICATING: [&str; 3] = ["digest", "x509", "sasl"];
 
-/// Whether one of `identities` may do any of `wanted` on a node with this ACL.
+/// Whether `acl` grants any of the permission bits `wanted` to one of `identities`.
 pub(crate) fn permits(
     acl: Option<&[Acl]>,
     wanted: i32,
@@ -36,7 +37,8 @@ fn is_anyone(id: &Id) -> bool {
     id.scheme.as_deref() == Some("world") && id.id.as_deref() == Some("anyone")
 }
 
-/// Whether an entry means one of `identities`; the provider of its scheme says so, if there is one.
+/// Whether the id of an ACL entry matches one of `identities`, by the rules of its scheme. A disabled scheme never
+/// matches.
 fn matches(entry: &Id, identities: &[Id], settings: &AuthSettings) -> bool {
     let (Some(scheme), Some(wanted)) = (entry.scheme.as_deref(), entry.id.as_deref()) else {
         return false;
@@ -58,8 +60,8 @@ fn matches(entry: &Id, identities: &[Id], settings: &AuthSettings) -> bool {
             })
 }
 
-/// The list as it is stored: without exact duplicates, `auth` replaced by the caller's identities,
-/// every other entry of an enabled scheme and with a name that the scheme can have.
+/// Converts a client's ACL to its stored form: removes duplicates and expands `auth` to the caller's identities. Fails
+/// if an entry has a disabled scheme or an invalid name, or if the ACL is empty.
 pub(crate) fn fix_up(
     acl: Option<&[Acl]>,
     identities: &[Id],
@@ -80,7 +82,7 @@ pub(crate) fn fix_up(
                     return Err(ErrorCode::InvalidAcl);
                 }
             }
-            // A null name is an unexpected value to those who look at it, not an invalid list.
+            // Like Apache, report a null name as `MarshallingError`, not as `InvalidAcl`.
             "world" => {
                 if entry.id.id.as_deref().ok_or(ErrorCode::MarshallingError)? != "anyone" {
                     return Err(ErrorCode::InvalidAcl);
@@ -104,7 +106,7 @@ pub(crate) fn fix_up(
     }
 }
 
-/// Identities of enabled schemes that prove something.
+/// Returns the identities whose scheme is enabled and authenticates the client (so not `ip`).
 pub(super) fn authenticated<'a>(
     identities: &'a [Id],
     settings: &'a AuthSettings,
@@ -116,8 +118,10 @@ pub(super) fn authenticated<'a>(
     })
 }
 
-/// The first of each set of equal entries. Apache's comparison of two entries falls over a null
-/// scheme or name of the later one, once all before it is equal.
+/// Removes duplicate ACL entries, keeping the first.
+///
+/// Fails with `MarshallingError` where Apache's comparison throws: if an entry has a null scheme or name, and its
+/// preceding fields equal those of an earlier entry.
 fn without_duplicates(acl: &[Acl]) -> Result<Vec<&Acl>, ErrorCode> {
     if let [only] = acl {
         return Ok(vec![only]);
@@ -143,7 +147,7 @@ fn without_duplicates(acl: &[Acl]) -> Result<Vec<&Acl>, ErrorCode> {
     Ok(unique)
 }
 
-/// The list for a caller without ADMIN: the hash of digest entries is hidden.
+/// Masks the password hashes of `digest` entries, for a getACL caller without the ADMIN permission.
 pub(crate) fn redact(acl: &[Acl]) -> Vec<Acl> {
     let hide = |entry: &Acl| {
         let mut entry = entry.clone();
@@ -157,7 +161,7 @@ pub(crate) fn redact(acl: &[Acl]) -> Vec<Acl> {
     acl.iter().map(hide).collect()
 }
 
-/// Whether one of these is the superuser.
+/// Whether `identities` include the superuser, who bypasses all ACLs.
 pub(crate) fn is_super(identities: &[Id]) -> bool {
     identities
         .iter()

@@ -1,7 +1,7 @@
-//! Who a client is: the identities that its transport, auth packets and SASL prove
-//! (the providers of `org.apache.zookeeper.server.auth`).
+//! Client authentication: the identities that a connection gains from its transport, auth packets and SASL. Mirrors the
+//! providers in Apache's `org.apache.zookeeper.server.auth`.
 //!
-//! Identities accumulate on a connection, go with it, and are never replicated.
+//! Identities accumulate on a connection, end with it, and are never replicated.
 
 mod digest;
 pub(crate) mod eager;
@@ -14,19 +14,20 @@ use zk_wire::client::ClientInfo;
 use crate::config::AuthSettings;
 use crate::status::EnsembleName;
 
-/// The scheme that passes every check.
+/// The scheme of the superuser identity, which passes every ACL check.
 const SUPER: &str = "super";
 
-/// Why an auth packet ends the connection.
+/// The reason why an auth packet is rejected. The connection closes in each case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refused {
-    /// The client learns that it failed.
+    /// Authentication failed, and the client receives `AuthFailed`.
     Notification,
-    /// The connection closes without a word, so that the client tries another server.
+    /// The client expects another ensemble. The connection closes without a reply, so that the client tries another
+    /// server.
     Untold,
 }
 
-/// The identities that a connection starts with: its address, and what the transport proved.
+/// Returns the identities of a new connection: its IP address, and those that the transport has authenticated.
 pub(crate) fn at_connect(settings: &AuthSettings, ip: &str, proven: Vec<Id>) -> Vec<Id> {
     let mut ids = vec![Id::new("ip", ip)];
     for id in proven {
@@ -41,7 +42,7 @@ pub(crate) fn at_connect(settings: &AuthSettings, ip: &str, proven: Vec<Id>) -> 
     ids
 }
 
-/// What an auth packet proves, to someone who is `identities` so far.
+/// Verifies an auth packet and returns the identities that it adds to the connection's current `identities`.
 pub(crate) fn add(
     settings: &AuthSettings,
     scheme: Option<&str>,
@@ -63,7 +64,7 @@ pub(crate) fn add(
                 .chain([Id::new("digest", &identity)])
                 .collect())
         }
-        // Both are there since the connection began, if they are there at all.
+        // These schemes add nothing: a connection has its `ip` and `x509` identities from the start, or never.
         "ip" | "x509" => {
             let has = identities
                 .iter()
@@ -78,12 +79,12 @@ pub(crate) fn add(
             EnsembleName::Known | EnsembleName::Unchecked => Ok(Vec::new()),
             EnsembleName::Other => Err(Refused::Untold),
         },
-        // `sasl` has an operation of its own.
+        // `sasl` authenticates through its own opcode, not through auth packets.
         _ => Err(Refused::Notification),
     }
 }
 
-/// Whether a client that names an ensemble means this one.
+/// Compares the ensemble name that a client expects with the configured names (`ensembleAuthName`).
 pub(crate) fn ensemble_named(settings: &AuthSettings, name: Option<&[u8]>) -> EnsembleName {
     let (Some(names), Some(name)) = (
         settings.ensemble_name.as_deref(),
@@ -99,7 +100,7 @@ pub(crate) fn ensemble_named(settings: &AuthSettings, name: Option<&[u8]>) -> En
     }
 }
 
-/// The identities of a user that SASL proved.
+/// Returns the identities of a user who has authenticated with SASL, including `super` for a configured superuser.
 pub(crate) fn of_sasl_user(settings: &AuthSettings, user: &str) -> Vec<Id> {
     let is_super = settings.super_users.contains(user);
     let super_id = is_super.then(|| Id::new(SUPER, ""));
@@ -109,7 +110,8 @@ pub(crate) fn of_sasl_user(settings: &AuthSettings, user: &str) -> Vec<Id> {
         .collect()
 }
 
-/// Whether someone was super by a digest alone that is super no more.
+/// Whether changing the settings from `before` to `now` revokes a client's superuser rights: its digest no longer
+/// grants them, and neither does a SASL identity.
 pub(crate) fn is_super_no_more(
     before: &AuthSettings,
     now: &AuthSettings,
@@ -125,22 +127,22 @@ pub(crate) fn is_super_no_more(
     by_digest(before) && !by_digest(now) && !by_sasl()
 }
 
-/// The identities without the right that a digest gave; that of a certificate has its subject for a name.
+/// Removes the `super` identity that a digest granted. A `super` identity from a certificate stays, because its name is
+/// the certificate's subject, not empty.
 pub(crate) fn without_super(identities: &[Id]) -> Arc<[Id]> {
     let given = Id::new(SUPER, "");
     let kept = identities.iter().filter(|id| **id != given);
     kept.cloned().collect()
 }
 
-/// Whether the client has an identity of a scheme that is required, if any is.
+/// Whether the client has an identity of a required scheme (`enforce.auth.schemes`). True if no scheme is required.
 pub(crate) fn is_enough(settings: &AuthSettings, identities: &[Id]) -> bool {
     let required = &settings.enforced_schemes;
     let counts = |id: &Id| id.scheme.as_ref().is_some_and(|s| required.contains(s));
     required.is_empty() || identities.iter().any(counts)
 }
 
-/// Identities as whoAmI shows them: without what proves them, and of schemes without a provider
-/// without the name.
+/// Formats identities for a whoAmI reply. Digest hashes are omitted, as are the names of schemes that are not enabled.
 pub(crate) fn shown(settings: &AuthSettings, identities: &[Id]) -> Vec<ClientInfo> {
     let show = |id: &Id| {
         let scheme = id.scheme.clone().unwrap_or_default();

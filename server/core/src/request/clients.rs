@@ -1,9 +1,9 @@
-//! Client connections of this server: one queue each, so that replies leave in the order in which
-//! requests came, and a read waits for the writes of its own connection only.
+//! The client connections of this server. Each has a FIFO queue, so that replies are sent in request order, and a read
+//! waits only for the writes of its own connection.
 //!
-//! A write is handed on at once, so that writes pipeline; its reply is due when its transaction is
-//! applied here. Reads behind it wait in the queue and run right after, before anything newer is
-//! applied (`CommitProcessor`, `FinalRequestProcessor`).
+//! Writes are pipelined: each is submitted to the leader without waiting for earlier ones, and is answered when this
+//! server applies its transaction. The reads queued behind a write run right after it, before any newer transaction is
+//! applied. Mirrors Apache's `CommitProcessor` and `FinalRequestProcessor`.
 
 mod answer;
 mod audit;
@@ -46,76 +46,76 @@ use crate::sasl::{DigestMd5, NONCE_LEN, Service};
 use crate::time::Mono;
 use crate::watch::WatchTable;
 
-/// What is known of a client that connects.
+/// The transport-level details of a client that is connecting.
 #[derive(Debug)]
 pub(crate) struct NewClient {
-    /// Remote address.
+    /// The client's IP address.
     pub(crate) ip: String,
-    /// What its transport proved beside the address.
+    /// Identities that the transport has authenticated, such as the subject of a TLS certificate.
     pub(crate) identities: Vec<Id>,
-    /// Random bytes that were never used before.
+    /// Fresh random bytes for this connection's DIGEST-MD5 challenge.
     pub(crate) nonce: [u8; NONCE_LEN],
 }
 
 impl NewClient {
-    /// Whether it comes from within the server, on behalf of an operator.
+    /// Whether the client connects as the superuser, as only the server's internal client for administrative tasks
+    /// does.
     pub(crate) fn is_super(&self) -> bool {
         let mut schemes = self.identities.iter().map(|id| id.scheme.as_deref());
         schemes.any(|scheme| scheme == Some("super"))
     }
 }
 
-/// A client that came back with its session, on a connection of this server.
+/// A connection on which a client asks to continue an existing session.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Returning {
     pub(crate) conn: ConnId,
     pub(crate) session: SessionId,
-    /// Time-out of the session, ms.
+    /// The negotiated session timeout.
     pub(crate) timeout_ms: i32,
 }
 
-/// All connections of this server, and their watches.
+/// All client connections of this server, and their watches.
 #[derive(Debug)]
 pub(crate) struct Clients {
     settings: Arc<AuthSettings>,
-    /// Whether writes are checked here before the leader checks them.
+    /// Whether this server checks the ACLs of writes before submitting them to the leader.
     eager_check: bool,
     conns: BTreeMap<ConnId, Conn>,
     by_session: BTreeMap<SessionId, ConnId>,
     watches: WatchTable,
     limits: ClientLimits,
-    /// Bytes of the answers to reads that the present input gave.
+    /// Total size of the read replies produced while handling the current input.
     turn_bytes: u64,
-    /// The cost of the notifications of the transaction that is being applied.
+    /// The accumulated cost of the watch notifications for the transaction that is being applied.
     notified_cost: u64,
     scheduler: Scheduler,
-    /// Large reads that the shell has not answered, also those of closed connections.
+    /// Number of listings that are running outside the core's lock, including those of closed connections.
     large_reads: usize,
     auditor: Auditor,
-    /// Whether this server serves without a quorum.
+    /// Whether this server is in read-only mode, serving reads without a quorum.
     read_only: bool,
     hold: HoldSettings,
-    /// Frames that wait, of all connections.
+    /// Number and size of the frames in the backlogs of all connections.
     held: Totals,
-    /// Connections with a settled session.
+    /// Number of connections that have completed the session handshake.
     open: u64,
-    /// Queued and deferred requests of all connections.
+    /// Number of queued and deferred requests over all connections.
     waiting: u64,
-    /// When the first suspended connection closes.
+    /// The earliest time at which a suspended connection times out.
     hold_until: Option<Mono>,
     renewals: Renewals,
-    /// The time of the present input.
+    /// The time of the input that the core is handling.
     now: Mono,
     namespaces: Namespaces,
     bugs: Bugs,
 }
 
 impl Clients {
-    /// No connection yet.
     pub(crate) fn new(config: &PeerConfig, now: Mono) -> Self {
         let settings = Arc::new(config.auth.clone());
         Self {
-            // A server alone has nobody to spare the work.
+            // The eager ACL check only saves the leader work, so a standalone server skips it.
             eager_check: config.auth.eager_acl_check && config.membership.is_some(),
             conns: BTreeMap::new(),
             by_session: BTreeMap::new(),
@@ -143,7 +143,8 @@ impl Clients {
         }
     }
 
-    /// Whether this server serves without a quorum, and so only those who ask for that.
+    /// Whether this server is in read-only mode: it has no quorum, and admits only clients that accept read-only
+    /// servers.
     pub(crate) fn is_read_only(&self) -> bool {
         self.read_only
     }
@@ -152,38 +153,37 @@ impl Clients {
         self.read_only = read_only;
     }
 
-    /// Closes the connection of a session that is over.
+    /// Closes the connection of a session that has ended, if this server has one.
     pub(crate) fn drop_session(&mut self, session: SessionId, out: &mut Outputs) {
         if let Some(conn) = self.by_session.get(&session).copied() {
             self.close(conn, SESSION_ENDED, out);
         }
     }
 
-    /// Closes the connection of a session that acts through another server now.
+    /// Closes the connection of a session that has moved to another server.
     pub(crate) fn leave_to_another(&mut self, session: SessionId, out: &mut Outputs) {
         if let Some(conn) = self.by_session.get(&session).copied() {
             self.close(conn, "the session continued on another server", out);
         }
     }
 
-    /// Number of connections with a session.
+    /// Number of connections that have completed the session handshake.
     pub(crate) fn open_count(&self) -> u64 {
         let open = || self.conns.values().filter(|c| c.open).count() as u64;
         debug_assert_eq!(self.open, open());
         self.open
     }
 
-    /// Number of watches.
     pub(crate) fn watch_count(&self) -> u64 {
         self.watches.len()
     }
 
-    /// See [`WatchTable::data_counts`].
+    /// Returns the number of connections with data watches, of watched paths, and of data watches.
     pub(crate) fn data_watch_counts(&self) -> [u64; 3] {
         self.watches.data_counts()
     }
 
-    /// Watches on data, by session.
+    /// Returns the session and path of every data watch.
     pub(crate) fn data_watches(&self) -> impl Iterator<Item = (SessionId, &str)> {
         let session = |conn| self.session_of(conn).map(|(session, _)| session);
         self.watches
@@ -191,7 +191,7 @@ impl Clients {
             .filter_map(move |(conn, path)| Some((session(conn)?, path)))
     }
 
-    /// Requests that wait for an answer.
+    /// Number of requests that have not been answered yet.
     pub(crate) fn outstanding(&self) -> u64 {
         let waiting = || {
             self.conns
@@ -203,8 +203,8 @@ impl Clients {
         self.waiting
     }
 
-    /// A connection begins, for a new or an old session; an older connection of the same session on
-    /// this server is closed.
+    /// Registers a new connection for a new or existing session, and closes the session's previous connection to this
+    /// server.
     pub(crate) fn connect(
         &mut self,
         id: ConnId,
@@ -243,7 +243,7 @@ impl Clients {
         self.conns.insert(id, conn);
     }
 
-    /// The connection waits for the transaction that creates its session.
+    /// Makes a connection wait for its createSession transaction before the handshake completes.
     pub(crate) fn await_session(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get_mut(&id) {
             self.waiting += 1;
@@ -251,13 +251,14 @@ impl Clients {
         }
     }
 
-    /// Session and time-out of a connection, ms.
+    /// Returns a connection's session and its timeout in ms.
     pub(crate) fn session_of(&self, id: ConnId) -> Option<(SessionId, i32)> {
         self.conns.get(&id).map(|c| (c.session, c.timeout_ms))
     }
 
-    /// Answers a connection that came back with its session; gives the frames held so far, which
-    /// are to be handled now.
+    /// Completes the handshake of a connection that needs no createSession transaction: a reconnect, or a local
+    /// session. Returns the frames that arrived in the meantime, for the caller to handle. If the session is not
+    /// `valid`, reports it as expired and closes the connection.
     pub(crate) fn renewed(
         &mut self,
         db: &Database,
@@ -272,7 +273,8 @@ impl Clients {
             self.close(id, "the session has expired", out);
             return None;
         }
-        // A new leader knows only the timeout that the session was created with, so no lease can cover a longer one.
+        // Cap the timeout at the value in the session's createSession. A new leader knows only that value, so no lease
+        // can cover a longer timeout.
         let created_with = db.session_timeout_ms(conn.session);
         if let Some(timeout_ms) = created_with.filter(|ms| *ms < conn.timeout_ms)
             && let Some(lease) = &mut conn.lease
@@ -283,7 +285,8 @@ impl Clients {
         self.accept(db, id, out)
     }
 
-    /// Answers the first frame of a connection whose session is settled. Returns the frames that came behind it.
+    /// Sends the connect response and marks the connection as established. Returns the frames that arrived during the
+    /// handshake.
     fn accept(&mut self, db: &Database, id: ConnId, out: &mut Outputs) -> Option<Released> {
         let conn = self.conns.get_mut(&id)?;
         conn.open = true;
@@ -294,13 +297,13 @@ impl Clients {
         Some(released)
     }
 
-    /// Closes a connection after what was sent before. Withheld frames are dropped.
+    /// Closes a connection after the frames already sent. Frames that are waiting for a lease renewal are dropped.
     pub(crate) fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
         out.push(Output::CloseClient { conn, why });
         self.drop_conn(conn, out);
     }
 
-    /// Forgets a connection.
+    /// Removes all state of a closed connection, including its watches.
     pub(crate) fn drop_conn(&mut self, id: ConnId, out: &mut Outputs) {
         if let Some(mut conn) = self.conns.remove(&id) {
             self.auditor.left(&conn, out);
@@ -318,7 +321,6 @@ impl Clients {
         self.watches.remove_conn(id);
     }
 
-    /// Closes all connections.
     pub(crate) fn close_all(&mut self, why: &'static str, out: &mut Outputs) {
         for (id, conn) in std::mem::take(&mut self.conns) {
             self.auditor.left(&conn, out);

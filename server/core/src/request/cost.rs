@@ -1,7 +1,7 @@
-//! Estimates of the work and the transaction size of a request, made before any of that work is done.
+//! Estimates the CPU cost and the transaction size of a request before it is executed.
 //!
-//! The unit of cost is the time to copy one byte, roughly a nanosecond. Costs decide only about the order of requests
-//! (`clients/fairness.rs`). Sizes are upper bounds, and decide whether a write is refused.
+//! The unit of cost is the time to copy one byte, roughly a nanosecond. Estimated costs affect only the scheduling of
+//! requests (`clients/fairness.rs`). Estimated sizes are upper bounds, and decide whether a write is refused.
 
 use bytes::Bytes;
 use zk_wire::client::{CreateRequest, MultiOp, ReadOp, Request};
@@ -11,31 +11,31 @@ use super::acl::authenticated;
 use crate::config::AuthSettings;
 use crate::db::{Database, acl_weight, parent_of};
 
-/// A request up to this cost is executed when it arrives.
+/// A request up to this cost is cheap: it is executed on arrival instead of being deferred.
 pub(crate) const CHEAP_MAX: u64 = 64 << 10;
 
-/// A listing of a higher cost is executed outside of the lock.
+/// A listing above this cost is executed outside the core's lock.
 pub(crate) const LOCKED_READ_MAX: u64 = 256 << 10;
 
-/// One input starts no further queued work once it has spent this much.
+/// The cost budget for queued work per input to the core. Once it is spent, the remaining work waits for a later input.
 pub(crate) const INPUT_BUDGET: u64 = 1 << 20;
 
-/// Preparing and applying the change of one node.
+/// The cost of preparing and applying a change to one node.
 pub(crate) const CHANGE: u64 = 2048;
 
-/// Looking up a node, or setting a watch.
+/// The cost of looking up a node or setting a watch.
 pub(crate) const LOOKUP: u64 = 512;
 
-/// Visiting one entry of a list.
+/// The cost of visiting one entry of a list, such as a child name.
 pub(crate) const ENTRY: u64 = 64;
 
-/// Comparing one identity with one ACL entry.
+/// The cost of comparing one identity with one ACL entry.
 const COMPARISON: u64 = 8;
 
-/// The most ephemerals that a closeSession lists.
+/// Maximum number of ephemeral paths that a closeSession transaction lists. Beyond that, it lists none.
 pub(crate) const EPHEMERALS_LISTED_MAX: usize = 10_000;
 
-/// Bytes of a transaction's header and digest, and of the count of a list.
+/// The fixed size of a transaction: its header, its digest and one list length.
 pub(crate) const TXN_FRAME_BYTES: u64 = 48;
 
 /// The cost of checking `identities` against an ACL.
@@ -43,14 +43,14 @@ pub(crate) fn acl_check(acl: Option<&[Acl]>, identities: &[Id]) -> u64 {
     acl.map_or(0, acl_weight) * identities.len() as u64 * COMPARISON
 }
 
-/// Encoded bytes of identities.
+/// Returns the encoded size of `identities`.
 pub(crate) fn identities_bytes<'a>(identities: impl IntoIterator<Item = &'a Id>) -> u64 {
     let len = |text: &Option<String>| 4 + text.as_ref().map_or(0, String::len) as u64;
     let ids = identities.into_iter();
     ids.map(|id| len(&id.scheme) + len(&id.id)).sum()
 }
 
-/// Estimates the requests of one client.
+/// Estimates the cost and transaction size of one client's requests against the current tree.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Estimator<'a> {
     pub(crate) db: &'a Database,
@@ -60,7 +60,7 @@ pub(crate) struct Estimator<'a> {
 }
 
 impl Estimator<'_> {
-    /// The cost of a request. Its own time is linear in the size of the request.
+    /// Estimates the cost of a request, in time linear in the size of the request.
     pub(crate) fn cost(self, request: &Request) -> u64 {
         match request {
             Request::Create { create, .. } => self.write(request, self.parent_check(&create.path)),
@@ -127,8 +127,8 @@ impl Estimator<'_> {
         }
     }
 
-    /// An upper bound of the bytes of a request's transaction. Those of a reconfiguration, a restore and a closeSession
-    /// are bounded where they are prepared.
+    /// Returns an upper bound on the size of a request's transaction. Does not cover reconfig, restore and
+    /// closeSession, whose sizes are checked when the leader prepares them.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "the others have no such bound"
@@ -157,14 +157,14 @@ impl Estimator<'_> {
     }
 
     fn create_bytes(self, create: &CreateRequest) -> u64 {
-        // A sequence number, the count of the ACL, and the kind of node.
+        // Bytes for the sequence suffix, the ACL's length field and the node type.
         const ADDED: u64 = 11 + 4 + 8;
         node_bytes(&create.path, create.data.as_ref())
             + self.acl_bytes(create.acl.as_deref())
             + ADDED
     }
 
-    /// Each entry of the scheme `auth` becomes one entry for each authenticated identity.
+    /// Returns the encoded size of an ACL after each `auth` entry is expanded to the client's authenticated identities.
     fn acl_bytes(self, acl: Option<&[Acl]>) -> u64 {
         let mut expanded = None;
         let entries = acl.unwrap_or_default().iter().map(|entry| {
@@ -179,12 +179,14 @@ impl Estimator<'_> {
         entries.sum()
     }
 
-    /// A learner forwards the identities with each write.
+    /// Returns the cost of a write that does `work`. Includes the client's identities, which a learner forwards with
+    /// each write.
     fn write(self, request: &Request, work: u64) -> u64 {
         CHANGE + work + self.txn_bytes(request) + identities_bytes(self.identities)
     }
 
-    /// The ACL check of a node. Usually no ACL is long enough to be worth a lookup.
+    /// Returns the cost of the ACL check for `path`. Skips the lookup and returns 0 if no ACL in the tree is long
+    /// enough to matter.
     pub(crate) fn check(self, path: &str) -> u64 {
         if self.db.acl_weight_max() * self.identities.len() as u64 * COMPARISON <= CHANGE {
             return 0;
@@ -212,12 +214,12 @@ impl Estimator<'_> {
     }
 }
 
-/// Bytes of a path, data, and one number.
+/// Returns the encoded size of a path, its data and one 32-bit field.
 fn node_bytes(path: &str, data: Option<&Bytes>) -> u64 {
     (12 + path.len() + data.map_or(0, Bytes::len)) as u64
 }
 
-/// The sum, but no further term is computed once it exceeds `cap`.
+/// Sums `terms`, but stops as soon as the sum exceeds `cap`. The result may be greater than `cap`.
 pub(crate) fn capped_sum(mut terms: impl Iterator<Item = u64>, cap: u64) -> u64 {
     let mut sum = 0;
     while sum <= cap

@@ -1,8 +1,8 @@
-//! Effects that are proposed but not applied yet (`ZooKeeperServer.outstandingChanges`).
+//! An overlay on the tree with the changes that are proposed but not yet applied. Mirrors Apache's
+//! `ZooKeeperServer.outstandingChanges`.
 //!
-//! The leader prepares each write against the tree as it will be once everything proposed before is
-//! applied. This layer holds the nodes that differ, and the digest of that future tree, which goes
-//! into each transaction.
+//! The leader prepares each write against the tree as it will be once all earlier proposals are applied. The overlay
+//! holds the nodes that will differ, and the digest of that future tree, which goes into each transaction.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,7 +15,7 @@ use crate::db::{AclList, Database, node_digest, restated_digest};
 use crate::namespaces::first_part;
 use crate::status::PeerEvent;
 
-/// A node as it will be.
+/// The state of a node once all outstanding proposals are applied.
 #[derive(Debug, Clone)]
 pub(crate) struct FutureNode {
     pub(crate) data: Option<Bytes>,
@@ -23,13 +23,14 @@ pub(crate) struct FutureNode {
     pub(crate) stat: StatPersisted,
     pub(crate) children: i32,
     pub(crate) is_ephemeral: bool,
-    /// What the next name takes: the `cversion`, but it goes on where that stands still.
+    /// The sequence number for the next sequential child. Equals `cversion`, but wraps around when `cversion` stops at
+    /// `i32::MAX`.
     pub(crate) counter: i32,
     digest: u32,
 }
 
 impl FutureNode {
-    /// A node that is about to be created.
+    /// Builds the state of a node that is about to be created.
     pub(crate) fn new(data: Option<Bytes>, acl: AclList, stat: StatPersisted) -> Self {
         Self {
             data,
@@ -45,36 +46,36 @@ impl FutureNode {
 
 #[derive(Debug, Clone)]
 struct Change {
-    /// `None`: deleted.
+    /// The node's future state; `None` if it will be deleted.
     node: Option<FutureNode>,
-    /// The last proposal that touched it; the change is obsolete once that is applied.
+    /// The last proposal that changed the node. This entry is dropped once that proposal is applied.
     zxid: Zxid,
 }
 
 impl Change {
-    /// The session that will own the node.
+    /// Returns the session that will own the node, if it is ephemeral.
     fn owner(&self) -> Option<SessionId> {
         let node = self.node.as_ref().filter(|node| node.is_ephemeral)?;
         Some(SessionId(node.stat.ephemeral_owner))
     }
 }
 
-/// The layer.
+/// The changes that the leader has proposed but not yet applied, as an overlay on the database.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
     changes: BTreeMap<Arc<str>, Change>,
-    /// Invariant: the paths of `changes` that are ephemeral nodes, by their owner.
+    /// An index by owner session. Invariant: contains exactly the ephemeral nodes in `changes`.
     ephemerals: BTreeSet<(SessionId, Arc<str>)>,
     touched: VecDeque<(Zxid, Arc<str>)>,
     digest: u64,
     journal: Option<Journal>,
-    /// Namespaces of writes that a quota refused, until they are reported.
+    /// The namespaces of writes that exceeded a quota and have not been reported yet.
     over_quota: Vec<Arc<str>>,
-    /// The event for a refused request, until it is reported.
+    /// The event for a refused request that has not been reported yet.
     refused: Option<PeerEvent>,
 }
 
-/// How to undo what was noted since a multi began.
+/// The undo log for the changes since the savepoint, used to roll back a failed multi.
 #[derive(Debug)]
 struct Journal {
     before: Vec<(Arc<str>, Option<Change>)>,
@@ -83,7 +84,7 @@ struct Journal {
 }
 
 impl Outstanding {
-    /// Nothing outstanding over a tree of this digest.
+    /// Creates an empty overlay on a tree with the given digest.
     pub(crate) fn new(digest: u64) -> Self {
         Self {
             changes: BTreeMap::new(),
@@ -96,37 +97,37 @@ impl Outstanding {
         }
     }
 
-    /// A quota refused a write to `path`.
+    /// Records that a write to `path` exceeded a quota.
     pub(crate) fn note_over_quota(&mut self, path: &str) {
         self.over_quota.extend(first_part(path).map(Arc::from));
     }
 
-    /// Namespaces of the writes that a quota refused since this was asked last.
+    /// Returns the namespaces of the writes that have exceeded a quota since the last call.
     pub(crate) fn take_over_quota(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.over_quota)
     }
 
-    /// Changes that are not applied; a node that several proposals touch counts for each.
+    /// Number of outstanding changes. A node counts once for each time that it is changed.
     pub(crate) fn len(&self) -> u64 {
         self.touched.len() as u64
     }
 
-    /// A request was refused, as `event` tells.
+    /// Stores the event for a refused request, for [`Outstanding::take_refused`].
     pub(crate) fn note_refused(&mut self, event: PeerEvent) {
         self.refused = Some(event);
     }
 
-    /// What tells that one was, since this was asked last.
+    /// Returns the event for the request that was refused since the last call, if any.
     pub(crate) fn take_refused(&mut self) -> Option<PeerEvent> {
         self.refused.take()
     }
 
-    /// Digest of the tree as it will be.
+    /// Returns the digest of the tree once all outstanding changes are applied.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The node as it will be; `None` when it will not be there.
+    /// Returns a node's state once all outstanding changes are applied; `None` if it will not exist.
     pub(crate) fn node(&self, db: &Database, path: &str) -> Option<FutureNode> {
         let key = if path == "/" { "" } else { path };
         if let Some(change) = self.changes.get(key) {
@@ -143,13 +144,14 @@ impl Outstanding {
         })
     }
 
-    /// Notes that `path` will be `node` after `zxid`.
+    /// Records that the transaction `zxid` sets `path` to `node`.
     pub(crate) fn set(&mut self, path: &str, zxid: Zxid, node: FutureNode) {
         let after = node_digest(path, node.data.as_deref(), &node.stat);
         self.set_with_digest(path, zxid, node, after);
     }
 
-    /// The same for a node whose data stays, in a time that does not depend on it. `before` is its previous stat.
+    /// Records a change that leaves the node's data as it is, and updates the digest without rehashing the data.
+    /// `before` is the node's previous stat.
     pub(crate) fn set_stat(
         &mut self,
         path: &str,
@@ -171,7 +173,7 @@ impl Outstanding {
         self.put(key, zxid, Some(node));
     }
 
-    /// Notes that `path`, now `node`, will be gone after `zxid`.
+    /// Records that the transaction `zxid` deletes `path`, whose current state is `node`.
     pub(crate) fn remove(&mut self, path: &str, zxid: Zxid, node: &FutureNode) {
         self.digest = self.digest.wrapping_sub(u64::from(node.digest));
         self.put(path, zxid, None);
@@ -186,7 +188,8 @@ impl Outstanding {
         self.touched.push_back((zxid, key));
     }
 
-    /// Sets or removes the change of a path, and returns the previous one.
+    /// Sets or removes the outstanding change for a path, keeps the `ephemerals` index in step, and returns the
+    /// previous change.
     fn replace(&mut self, key: &Arc<str>, change: Option<Change>) -> Option<Change> {
         let owner = change.as_ref().and_then(Change::owner);
         let before = match change {
@@ -201,7 +204,7 @@ impl Outstanding {
         before
     }
 
-    /// Forgets what is applied by now.
+    /// Drops the changes of all transactions up to and including `through`, which the database has applied.
     pub(crate) fn applied(&mut self, through: Zxid) {
         while let Some((zxid, path)) = self.touched.pop_front_if(|(zxid, _)| *zxid <= through) {
             if let Entry::Occupied(change) = self.changes.entry(path)
@@ -215,7 +218,7 @@ impl Outstanding {
         }
     }
 
-    /// From here on, [`Outstanding::roll_back`] goes back to this moment.
+    /// Sets the savepoint to which [`Outstanding::roll_back`] returns.
     pub(crate) fn begin(&mut self) {
         self.journal = Some(Journal {
             before: Vec::new(),
@@ -224,12 +227,12 @@ impl Outstanding {
         });
     }
 
-    /// What was noted since [`Outstanding::begin`] stays.
+    /// Keeps the changes made since the savepoint, and discards the undo log.
     pub(crate) fn keep(&mut self) {
         self.journal = None;
     }
 
-    /// What was noted since [`Outstanding::begin`] never was.
+    /// Undoes the changes made since the savepoint, if one is set.
     pub(crate) fn roll_back(&mut self) {
         let Some(journal) = self.journal.take() else {
             return;
@@ -241,7 +244,8 @@ impl Outstanding {
         }
     }
 
-    /// Ephemerals that a session will own, in no order.
+    /// Returns the paths of the ephemeral nodes that a session will own once all outstanding changes are applied,
+    /// unsorted.
     pub(crate) fn ephemerals_of(
         &self,
         db: &Database,

@@ -1,7 +1,7 @@
-//! Turns a write into a transaction: the checks, in Apache's order, against the tree as it will be
-//! (`PrepRequestProcessor.pRequest2Txn`).
+//! Turns a write into a transaction on the leader. Mirrors Apache's `PrepRequestProcessor.pRequest2Txn`.
 //!
-//! A write that fails still takes a zxid: its transaction carries the error.
+//! The checks run in Apache's order, against the tree plus the outstanding changes. A write that fails still consumes a
+//! zxid: its transaction carries the error.
 
 use std::sync::Arc;
 
@@ -25,62 +25,60 @@ use crate::ensemble::Ensemble;
 use crate::session::SessionCheck;
 use crate::status::{Oversized, PeerEvent};
 
-/// The cost of ACL checks and quota recounts after which a multi is refused. It does not follow from the request's size.
+/// A multi is refused once its ACL checks and quota recounts have cost this much. The size of the request does not
+/// limit that work.
 const MULTI_WORK_MAX: u64 = 64 * INPUT_BUDGET;
 
-/// Who asks, and when.
+/// The context in which the leader prepares a write: the client, the transaction's zxid and time, and the
+/// configuration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asker<'a> {
-    /// Session.
     pub(crate) session: SessionId,
-    /// Identities of its connection.
+    /// The identities of the client's connection.
     pub(crate) auth: &'a [Id],
-    /// What its session may write.
+    /// Whether the session may write and create ephemeral nodes.
     pub(crate) session_check: SessionCheck,
-    /// The transaction's id.
+    /// The zxid that the transaction will have.
     pub(crate) zxid: Zxid,
-    /// The transaction's time, ms.
+    /// The transaction's wall-clock timestamp.
     pub(crate) time_ms: i64,
-    /// The server's settings.
     pub(crate) cfg: &'a PeerConfig,
-    /// The members.
     pub(crate) ensemble: &'a Ensemble,
-    /// Members that are connected and synchronized; looked at by reconfig only.
+    /// The members that are connected and in sync with the leader. Filled in only for a reconfig.
     pub(crate) synced: &'a [Sid],
 }
 
-/// A write as the leader prepares it.
+/// A write for the leader to prepare, requested by a client or by the server itself.
 #[derive(Debug, Clone)]
 pub(crate) enum Write {
-    /// A client's request; one of the write operations.
+    /// A write request from a client.
     Client(Request),
-    /// A session begins.
     CreateSession {
-        /// Negotiated, ms.
+        /// The negotiated session timeout.
         timeout_ms: i32,
     },
-    /// A session ends, by its client or by expiry.
+    /// Closes a session, at the client's request or on expiry.
     CloseSession,
-    /// A container or a node with a time to live goes.
+    /// Deletes an empty container node or an expired TTL node.
     DeleteContainer {
-        /// Path of the node.
         path: String,
     },
-    /// A request that cannot be carried out, whatever the tree.
+    /// A request that fails with this error regardless of the tree, such as one that cannot be decoded.
     Refused(ErrorCode),
 }
 
-/// A write with its transaction.
+/// The result of preparing a write.
 #[derive(Debug)]
 pub(crate) enum Prepared {
-    /// Its effects are noted in the outstanding changes.
+    /// The transaction to propose. Its effects are recorded in the outstanding changes.
     Noted(TxnBody),
-    /// A closeSession with too many ephemerals to list. Each server finds them when it applies the transaction, as Apache
-    /// does with `closeSessionTxn.enabled=false`. Until then the outstanding changes do not describe the future tree.
+    /// A closeSession with too many ephemeral nodes to list. Each server finds them when it applies the transaction, as
+    /// Apache does with `closeSessionTxn.enabled=false`. Until then, the outstanding changes do not describe the future
+    /// tree.
     UnlistedClose,
 }
 
-/// Prepares one write.
+/// Validates a write, builds its transaction, and records its effects in `outstanding`.
 pub(crate) fn prepare(
     db: &Database,
     out: &mut Outstanding,
@@ -115,7 +113,7 @@ pub(crate) fn prepare(
         Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
         Write::Client(Request::Restore(body)) => prep.restore(body),
         Write::DeleteContainer { path } => prep.cleanup(path),
-        // Reads take no transaction; a learner that forwards one gets an error.
+        // Reads have no transaction. A learner that forwards a read gets an error.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
     Prepared::Noted(outcome.unwrap_or_else(|code| TxnBody::Error {
@@ -127,12 +125,13 @@ struct Prep<'a> {
     db: &'a Database,
     out: &'a mut Outstanding,
     asker: Asker<'a>,
-    /// The cost of the ACL checks and quota recounts so far.
+    /// The accumulated cost of this write's ACL checks and quota recounts.
     work: u64,
 }
 
 impl Prep<'_> {
-    /// Whether the transaction of a request is within the limit. Apache's learners forward requests unchecked.
+    /// Whether a request's transaction is within the size limit. The leader must check too, because Apache learners do
+    /// not.
     fn fits(&self, request: &Request) -> bool {
         let estimator = Estimator {
             db: self.db,
@@ -168,7 +167,7 @@ impl Prep<'_> {
         }
     }
 
-    /// Remembers that a quota stood in the way, for whoever counts that.
+    /// Records a quota violation for the metrics, and returns `checked` unchanged.
     fn note_quota(&mut self, path: &str, checked: Result<(), ErrorCode>) -> Result<(), ErrorCode> {
         if checked == Err(ErrorCode::QuotaExceeded) {
             self.out.note_over_quota(path);
@@ -196,7 +195,7 @@ impl Prep<'_> {
         })
     }
 
-    /// Notes a deletion: the node goes, the parent's pzxid and number of children move.
+    /// Records the deletion of a node, and updates its parent's pzxid and child count.
     fn remove(&mut self, path: &str, node: &FutureNode) {
         let zxid = self.asker.zxid;
         self.out.remove(path, zxid, node);
@@ -231,7 +230,7 @@ impl Prep<'_> {
         Ok(self.write_data(path, node, data, version))
     }
 
-    /// Notes new data, when all is checked.
+    /// Records new data for a node and returns the transaction. The caller has done all checks.
     fn write_data(
         &mut self,
         path: &str,
@@ -270,7 +269,7 @@ impl Prep<'_> {
         Ok(self.write_acl(path, node, Some(list), version))
     }
 
-    /// Notes a new ACL, when all is checked.
+    /// Records a new ACL for a node and returns the transaction. The caller has done all checks.
     fn write_acl(
         &mut self,
         path: &str,
@@ -286,7 +285,7 @@ impl Prep<'_> {
         TxnBody::SetAcl { path, acl, version }
     }
 
-    /// deleteContainer, which asks neither for a session nor for a permission.
+    /// Prepares a deleteContainer. The server issues it, so there is no session or ACL check.
     fn cleanup(&mut self, path: &str) -> Result<TxnBody, ErrorCode> {
         let (parent_path, _) = split(path)?;
         if BUILT_IN.contains(&path) {
@@ -340,7 +339,8 @@ impl Prep<'_> {
         Prepared::Noted(TxnBody::CloseSession { paths: Some(paths) })
     }
 
-    /// All or nothing: each operation sees the ones before it; a failure takes them all back.
+    /// Prepares a multi atomically: each operation sees the effects of the earlier ones, and a failure rolls all of
+    /// them back.
     fn multi(&mut self, ops: &[MultiOp]) -> Result<TxnBody, ErrorCode> {
         self.out.begin();
         let mut bodies = Vec::with_capacity(ops.len());
@@ -359,7 +359,7 @@ impl Prep<'_> {
             };
             match outcome {
                 Ok(body) => bodies.push(body),
-                // An unexpected value is no outcome of an operation; it fails the request.
+                // `MarshallingError` fails the whole request instead of becoming the result of one operation.
                 Err(ErrorCode::MarshallingError) => {
                     self.out.roll_back();
                     return Err(ErrorCode::MarshallingError);
@@ -384,7 +384,7 @@ impl Prep<'_> {
     }
 }
 
-/// A path's parent and name; what has no slash or a NUL in it is no path at all.
+/// Splits a path into its parent and name. Fails if the path has no slash or contains a NUL.
 fn split(path: &str) -> Result<(&str, &str), ErrorCode> {
     if path.contains('\0') {
         return Err(ErrorCode::BadArguments);

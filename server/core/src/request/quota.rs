@@ -1,14 +1,14 @@
-//! Hard quotas at work: whether a create or setData would exceed one (`ZooKeeperServer.checkQuota`).
+//! Enforces hard quotas on create and setData. Mirrors Apache's `ZooKeeperServer.checkQuota`.
 //!
-//! Compared is with the usage as it is committed, so that writes on their way at the same time can
-//! overshoot together. Soft limits, which only warn, are not looked at.
+//! The check uses the committed usage, so concurrent writes in flight can exceed a quota together. Soft limits are not
+//! checked here.
 
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 
 use crate::db::{Database, Figures, Node};
 
-/// Whether a node with `data` may be created at `path`.
+/// Checks that creating a node with `data` at `path` exceeds no hard quota.
 pub(super) fn check_create(
     db: &Database,
     path: &str,
@@ -17,7 +17,7 @@ pub(super) fn check_create(
     check(db, path, 1, len(data))
 }
 
-/// Whether the data of `path` may change from `before` to `after`.
+/// Checks that changing the data of `path` from `before` to `after` exceeds no hard quota.
 pub(super) fn check_set(
     db: &Database,
     path: &str,
@@ -35,7 +35,7 @@ fn check(db: &Database, path: &str, count: i64, bytes: i64) -> Result<(), ErrorC
     let Some((limits, usage)) = db.quota(path) else {
         return Ok(());
     };
-    // Text that is no list of numbers is an unexpected value, for every write below.
+    // A quota node that does not parse makes every create and setData in its subtree fail with `MarshallingError`.
     let parse = |node: Node<'_>| Figures::parse(node.data()).ok_or(ErrorCode::MarshallingError);
     let limits = parse(limits)?;
     let counts = count != 0 && limits.count().max(limits.count_hard()) > -1;

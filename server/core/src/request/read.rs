@@ -1,4 +1,4 @@
-//! The read operations: pure functions of the applied state (`FinalRequestProcessor`).
+//! The read operations, as pure functions of the applied state. Mirrors Apache's `FinalRequestProcessor`.
 
 use zk_wire::client::{ErrorCode, ReadOp, ReadResult, Request, Response};
 use zk_wire::data::perms;
@@ -9,21 +9,21 @@ use crate::config::{AuthSettings, MultiReadLimits};
 use crate::db::{Database, Node};
 use crate::watch::Registry;
 
-/// Bytes of the results of one multiRead: a short request may name a large node many thousand times. Its first operation
-/// may have more data, and as many names as four times this limit.
+/// Default limit on the total result size of a multiRead, since a short request can name a large node thousands of
+/// times. The first result may exceed it: data without limit, child names up to four times.
 const MULTI_READ_BYTES_MAX: u64 = 16 << 20;
 
-/// Memory of a name in a result, beside its text.
+/// Memory overhead of each child name in a multiRead result.
 const NAME_BYTES: u64 = 32;
 
-/// A multiRead answers no further operation once its ACL checks have cost this much.
+/// The remaining operations of a multiRead fail once its ACL checks have cost this much.
 const MULTI_READ_WORK_MAX: u64 = 64 * cost::INPUT_BUDGET;
 
-/// Who reads.
+/// The client that performs a read, and the settings that apply to the read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asker<'a> {
     pub(crate) session: SessionId,
-    /// As they were when the request came.
+    /// The client's identities at the time when the request was queued.
     pub(crate) identities: &'a [Id],
     pub(crate) settings: &'a AuthSettings,
     pub(crate) multi_read: MultiReadLimits,
@@ -35,19 +35,19 @@ impl Asker<'_> {
     }
 }
 
-/// A watch that a read asks for.
+/// A one-shot watch that the caller must register for a read.
 pub(crate) struct WantedWatch<'a> {
     pub(crate) path: &'a str,
     pub(crate) registry: Registry,
 }
 
-/// What a read gives: a reply or an error, and perhaps a watch to set in either case.
+/// The result of a read, and the watch to register, if any. A failed `exists` can still set a watch.
 pub(crate) struct ReadOutcome<'a> {
     pub(crate) reply: Result<Response, ErrorCode>,
     pub(crate) watch: Option<WantedWatch<'a>>,
 }
 
-/// Carries out a read.
+/// Executes a read against `db`. The caller registers the returned watch.
 pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) -> ReadOutcome<'a> {
     let plain = |reply| ReadOutcome { reply, watch: None };
     match request {
@@ -78,7 +78,7 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
             plain(Ok(Response::WhoAmI(shown)))
         }
         Request::Ping => plain(Ok(Response::Empty)),
-        // Nobody queues these as reads.
+        // These requests are handled elsewhere and never reach this function.
         Request::Create { .. }
         | Request::Delete { .. }
         | Request::SetData { .. }
@@ -111,7 +111,7 @@ pub(super) fn readable<'a>(
     }
 }
 
-/// A watch is set only where the read succeeds.
+/// Adds the requested watch to a read's result, but only if the read succeeded.
 fn watched(
     reply: Result<Response, ErrorCode>,
     path: &str,
@@ -122,7 +122,7 @@ fn watched(
     ReadOutcome { reply, watch }
 }
 
-/// exists sets its watch on an absent node too, to tell of its creation.
+/// Executes `exists`. Unlike other reads, it sets its watch on a missing node too, to report the node's creation.
 fn exists<'a>(db: &Database, asker: Asker<'_>, path: &'a str, watch: bool) -> ReadOutcome<'a> {
     if path.contains('\0') {
         let reply = Err(ErrorCode::BadArguments);
@@ -152,13 +152,14 @@ fn get_acl(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, Erro
     })
 }
 
-/// The operations fail each on its own; those that the answer has no room for, too.
+/// Executes a multiRead. Operations fail individually, including those beyond the default size limit. Exceeding a
+/// configured limit fails the whole request.
 fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Result<Response, ErrorCode> {
     let limits = asker.multi_read;
     if limits.ops.is_some_and(|max| ops.len() as u64 > max) {
         return Err(ErrorCode::BadArguments);
     }
-    // An explicit limit replaces the built-in one.
+    // A configured size limit replaces the default one.
     let (bytes_max, name_bytes) = limits
         .bytes
         .map_or((MULTI_READ_BYTES_MAX, NAME_BYTES), |max| (max, 4));
@@ -203,7 +204,8 @@ fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Result<Respons
     Ok(Response::MultiRead(results))
 }
 
-/// Those of the caller's session, by a prefix of the text and not of the way in the tree.
+/// Returns the paths of a session's ephemeral nodes that start with `prefix`. The prefix is matched as a string, not by
+/// path components.
 pub(super) fn ephemerals(
     db: &Database,
     session: SessionId,
@@ -219,7 +221,7 @@ pub(super) fn ephemerals(
 fn all_children_number(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, ErrorCode> {
     readable(db, asker, path, perms::READ)?;
     let below = db.descendants(path);
-    // Apache keeps the root under two names, and finds one below the other.
+    // Apache stores the root as both "" and "/", and counts "/" as a descendant of "".
     let total = below + u64::from(path.is_empty());
     Ok(Response::Total(i32::try_from(total).unwrap_or(i32::MAX)))
 }

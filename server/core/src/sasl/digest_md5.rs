@@ -1,6 +1,7 @@
-//! DIGEST-MD5 (RFC 2831) as ZooKeeper uses it: one realm, no protection layer, no second
-//! authentication (`com.sun.security.sasl.digest`). The
-//! server's side for clients; both sides for servers among themselves.
+//! DIGEST-MD5 (RFC 2831) as ZooKeeper uses it: one realm, no security layer, no subsequent authentication. Mirrors
+//! Java's `com.sun.security.sasl.digest`.
+//!
+//! The server side authenticates ZooKeeper clients. Authentication between servers uses both sides.
 //!
 //! ```text
 //! client                         server
@@ -19,50 +20,49 @@ use md5::{Digest, Md5};
 
 use crate::config::Secret;
 
-/// Length of the random part of a challenge, bytes.
+/// Number of random bytes in a DIGEST-MD5 nonce.
 pub const NONCE_LEN: usize = 30;
 
-/// Who talks to whom: each kind of connection has names of its own, so that nobody can pass on what
-/// was said on another.
+/// The realm and digest URI for one kind of connection. Client and quorum connections use different values, so that a
+/// response cannot be relayed from one kind to the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Service {
-    /// The realm of the users.
     realm: &'static str,
-    /// What the response is good for.
+    /// The `digest-uri` directive, which binds a response to this service.
     digest_uri: &'static str,
 }
 
 impl Service {
-    /// Clients and a server.
+    /// The service for connections from ZooKeeper clients.
     pub const CLIENTS: Self = Self {
         realm: "zk-sasl-md5",
         digest_uri: "zookeeper/zk-sasl-md5",
     };
-    /// Servers among themselves.
+    /// The service for connections between servers.
     pub const QUORUM: Self = Self {
         realm: "zk-quorum-sasl-md5",
         digest_uri: "zookeeper-quorum/zk-quorum-sasl-md5",
     };
 }
 
-/// A response longer than this is none.
+/// Maximum size of a response or challenge, in bytes.
 const RESPONSE_MAX: usize = 4096;
 
-/// Why a client has not proved its name.
+/// The reason why a DIGEST-MD5 exchange failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("SASL: {0}")]
 pub struct NotProven(&'static str);
 
-/// What a token led to.
+/// The result of a successful step on the server side of a DIGEST-MD5 exchange.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The client has to answer this.
+    /// The exchange continues: send this challenge to the client.
     Challenge(Bytes),
-    /// The exchange is complete.
+    /// The client has authenticated.
     Proven {
-        /// Who it is.
+        /// The authenticated user name.
         user: String,
-        /// The last word to the client.
+        /// The `rspauth` token for the client, which proves that the server knows the password too.
         answer: Bytes,
     },
 }
@@ -71,11 +71,11 @@ pub enum Step {
 enum State {
     Fresh,
     Challenged,
-    /// Whether it succeeded or not: there is no second attempt on a connection.
+    /// The exchange has succeeded or failed. A connection gets no second attempt.
     Over,
 }
 
-/// One exchange.
+/// The server side of one DIGEST-MD5 exchange.
 #[derive(Debug)]
 pub struct DigestMd5 {
     service: Service,
@@ -84,7 +84,7 @@ pub struct DigestMd5 {
 }
 
 impl DigestMd5 {
-    /// An exchange that has not begun; the random bytes must never have been used before.
+    /// Creates an exchange. `random` becomes the nonce, and must never be reused.
     #[must_use]
     pub fn new(service: Service, random: [u8; NONCE_LEN]) -> Self {
         Self {
@@ -94,10 +94,10 @@ impl DigestMd5 {
         }
     }
 
-    /// Takes the client's next token.
+    /// Processes the client's next token.
     ///
     /// # Errors
-    /// The client has not proved its name, and gets no second attempt.
+    /// Fails if the response is malformed or wrong, or if the exchange has already ended. A failure is final.
     pub fn step(
         &mut self,
         token: &[u8],
@@ -118,7 +118,7 @@ impl DigestMd5 {
     }
 }
 
-/// What is hashed beside name and password.
+/// The inputs to the response hash other than the user's secret.
 struct Claim<'a> {
     nonce: &'a str,
     cnonce: &'a [u8],
@@ -184,7 +184,7 @@ fn verify(
     })
 }
 
-/// The client's side of one exchange.
+/// The client side of one DIGEST-MD5 exchange.
 #[derive(Debug)]
 pub struct Client {
     expected: String,
@@ -192,10 +192,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Answers a server's challenge; the random bytes must never have been used before.
+    /// Computes the response to a server's challenge. `random` becomes the client nonce, and must never be reused.
     ///
     /// # Errors
-    /// A challenge that is none.
+    /// Fails if the challenge is malformed or too long, or if the user name or nonce contains a quote or backslash.
     pub fn answer(
         service: Service,
         user: &str,
@@ -234,16 +234,16 @@ impl Client {
         })
     }
 
-    /// What the server must get.
+    /// Returns the response token to send to the server.
     #[must_use]
     pub fn token(&self) -> Bytes {
         self.token.clone()
     }
 
-    /// Whether the server's last word proves that it knows the password, too.
+    /// Verifies that the server's final token proves that the server knows the password too.
     ///
     /// # Errors
-    /// It does not.
+    /// Fails if the token is malformed, or its `rspauth` is missing or wrong.
     pub fn check(&self, last: &[u8]) -> Result<(), NotProven> {
         let said = parse(last)?;
         let proof = said
@@ -258,7 +258,8 @@ impl Client {
 }
 
 impl Claim<'_> {
-    /// The response value, of the client for `AUTHENTICATE` and of the server for an empty method.
+    /// Computes the response value of RFC 2831. `method` is `AUTHENTICATE` for the client's response, and empty for the
+    /// server's `rspauth`.
     fn response(&self, secret: &[u8], method: &str) -> String {
         let mut a1 = Md5::new();
         a1.update(secret);
@@ -287,7 +288,7 @@ impl Claim<'_> {
     }
 }
 
-/// The hash of name, realm and password: each in ISO 8859-1 where that can write it, else UTF-8.
+/// Returns the MD5 of `user:realm:password`. Each part is encoded as ISO 8859-1 if possible, otherwise as UTF-8.
 fn user_secret(user: &str, realm: &str, password: &str) -> Vec<u8> {
     let latin = |text: &str| {
         let chars = text.chars().map(|c| u8::try_from(u32::from(c)));
@@ -307,12 +308,13 @@ fn is_hex_one(text: &[u8]) -> bool {
     i32::from_str_radix(text, 16) == Ok(1)
 }
 
-/// Compares without telling by its time where the difference is.
+/// Compares in constant time, so that timing does not reveal the position of a difference.
 fn same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |diff, (x, y)| diff | (x ^ y)) == 0
 }
 
-/// `name=value` or `name="value"`, separated by commas and white space; names in small letters.
+/// Parses `name=value` and `name="value"` directives, separated by commas or white space. Names are converted to
+/// lowercase.
 fn parse(token: &[u8]) -> Result<BTreeMap<String, Vec<u8>>, NotProven> {
     let malformed = NotProven("the response is malformed");
     let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
@@ -395,7 +397,7 @@ mod tests {
             .into()
     }
 
-    /// The exchange of RFC 2831, section 4.
+    /// Checks the response and `rspauth` against the example in RFC 2831, section 4.
     #[test]
     fn the_example_of_the_rfc() {
         let claim = Claim {
@@ -413,7 +415,7 @@ mod tests {
         );
     }
 
-    /// A client that answers `challenge`, with some directives replaced.
+    /// Builds the response of the user bob to `challenge`, with the directives in `changed` overridden.
     fn answer(challenge: &[u8], password: &str, changed: &[(&str, &str)]) -> Vec<u8> {
         let offered = parse(challenge).unwrap();
         let nonce = String::from_utf8(offered["nonce"].clone()).unwrap();
@@ -534,7 +536,7 @@ mod tests {
         Client::answer(Service::CLIENTS, user, &password, challenge, [2; NONCE_LEN])
     }
 
-    /// It would end the text in which it stands, and what is behind it would be directives.
+    /// A quote in the user name or nonce would end the quoted value, and inject the rest as directives.
     #[test]
     fn a_client_says_nothing_that_has_a_quote_in_it() {
         for (user, nonce, fits) in [

@@ -1,42 +1,43 @@
-//! What a session may write, as the leader sees it while it prepares a transaction
-//! (`LeaderSessionTracker.checkSession`, `checkGlobalSession`; `QuorumZooKeeperServer.checkUpgradeSession`).
+//! Decides whether a session may write, when the leader prepares a transaction. Mirrors Apache's
+//! `LeaderSessionTracker.checkSession` and `checkGlobalSession`, and `QuorumZooKeeperServer.checkUpgradeSession`.
 
 use zk_wire::client::{CreateOp, ErrorCode};
 use zk_wire::{SessionId, Sid};
 
 use super::{Owner, SessionTracker};
 
-/// The leader itself, as far as local sessions go.
+/// The facts that the leader needs to recognize a write from a local session.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LocalView {
-    /// Who leads.
+    /// The leader's own server id.
     pub(crate) me: Sid,
-    /// Whether sessions may be local at all.
+    /// Whether local sessions are enabled.
     pub(crate) enabled: bool,
-    /// Whether the session is a local one of the leader.
+    /// Whether the session is one of the leader's own local sessions.
     pub(crate) here: bool,
 }
 
-/// The outcome of the checks of one session.
+/// The results of checking whether a session may write, and whether it may create ephemeral nodes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SessionCheck {
-    /// For every write but the creation of an ephemeral.
+    /// The result for any write except the creation of an ephemeral node.
     pub(crate) write: Result<(), ErrorCode>,
-    /// For an ephemeral: it needs a session that all know.
+    /// The result for creating an ephemeral node, which requires a global session.
     global: Result<(), ErrorCode>,
-    /// Whether the session is a local one of this server that was not upgraded.
+    /// Whether the session is a local session of the leader that has not been upgraded to a global one.
     local_here: bool,
 }
 
 impl SessionCheck {
-    /// A session that all know, and that may act.
+    /// The result for a live global session, which may do every kind of write.
     pub(crate) const GOOD: Self = Self {
         write: Ok(()),
         global: Ok(()),
         local_here: false,
     };
 
-    /// Checks `session`, which acts through `owner`.
+    /// Checks `session` for a write that arrived through the server `owner`. A session without an owner is assigned to
+    /// that server.
     pub(crate) fn of(
         session: SessionId,
         owner: Owner,
@@ -46,7 +47,8 @@ impl SessionCheck {
         let known = tracker.knows(session);
         let global = tracker.check(session, owner);
         let local_here = local.here && !known && owner == Owner::Here;
-        // The local session of another server is unknown here, and none of this server's own.
+        // The leader does not track other servers' local sessions. Assume that an unknown session is one of those,
+        // unless it ended recently or this server created its id.
         let elsewhere = local.enabled
             && !known
             && !tracker.has_ended(session)
@@ -63,12 +65,12 @@ impl SessionCheck {
         }
     }
 
-    /// Whether the session may create this.
+    /// Checks whether the session may create a node with the opcode `op`.
     pub(crate) fn create(self, op: CreateOp, ephemeral: bool) -> Result<(), ErrorCode> {
         if !ephemeral {
             return self.write;
         }
-        // Only these two try to upgrade the session, so only they say why that failed.
+        // Only create and create2 try to upgrade a local session, so only they fail with `EphemeralOnLocalSession`.
         let upgradeable = matches!(op, CreateOp::Create | CreateOp::Create2);
         if self.local_here && upgradeable {
             return Err(ErrorCode::EphemeralOnLocalSession);
@@ -77,7 +79,7 @@ impl SessionCheck {
     }
 }
 
-/// The low byte of the id of the server that made the session.
+/// Returns the high byte of a session id, which is the low byte of the id of the server that created the session.
 fn high_byte(session: SessionId) -> i64 {
     (session.0 >> 56) & 0xff
 }

@@ -1,4 +1,5 @@
-//! Deadlines in buckets of one tick (`ExpiryQueue`): many sessions, few distinct deadlines.
+//! Session deadlines, grouped into buckets of one tick so that many sessions share few distinct deadlines. Mirrors
+//! Apache's `ExpiryQueue`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use zk_wire::SessionId;
 
 use crate::time::Mono;
 
-/// Sessions by the end of the tick in which their time runs out.
+/// Sessions ordered by their expiry deadline, which is rounded up to the next tick.
 #[derive(Debug)]
 pub(crate) struct ExpiryQueue {
     tick_ms: u64,
@@ -23,7 +24,7 @@ impl ExpiryQueue {
         }
     }
 
-    /// Sets the deadline anew: `timeout_ms` from now, rounded up to the end of a tick.
+    /// Sets a session's deadline to `timeout_ms` after `now`, rounded up to the next tick.
     pub(crate) fn touch(&mut self, session: SessionId, now: Mono, timeout_ms: u64) {
         let at = self.deadline_from(now, timeout_ms);
         if self.deadline.get(&session) == Some(&at) {
@@ -55,19 +56,19 @@ impl ExpiryQueue {
         }
     }
 
-    /// All deadlines, soonest first, with the sessions of each.
+    /// Returns all deadlines, earliest first, each with the sessions that expire then.
     pub(crate) fn buckets(&self) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
         self.buckets
             .iter()
             .map(|(at, sessions)| (*at, sessions.iter().copied().collect()))
     }
 
-    /// The next deadline.
+    /// Returns the earliest deadline.
     pub(crate) fn next(&self) -> Option<Mono> {
         self.buckets.keys().next().copied()
     }
 
-    /// Takes a session whose deadline has come.
+    /// Removes and returns one session whose deadline has passed.
     pub(crate) fn pop_due(&mut self, now: Mono) -> Option<SessionId> {
         let (_, sessions) = self
             .buckets
@@ -78,7 +79,7 @@ impl ExpiryQueue {
         Some(session)
     }
 
-    /// Takes all of them.
+    /// Removes and returns all sessions whose deadline has passed.
     pub(crate) fn take_due(&mut self, now: Mono) -> Vec<SessionId> {
         std::iter::from_fn(|| self.pop_due(now)).collect()
     }

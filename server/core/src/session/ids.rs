@@ -1,21 +1,21 @@
-//! Ids of new sessions: server id in the high byte, a clock below it, then a counter
-//! (`SessionTrackerImpl.initializeNextSessionId`).
+//! Generates session ids: 8 bits of server id, 40 bits of start time in ms, and a 16-bit counter that carries into the
+//! time. Mirrors Apache's `SessionTrackerImpl.initializeNextSessionId`.
 
 use zk_wire::{SessionId, Sid};
 
 use crate::db::{container_owner, ttl_of};
 
-/// Gives out ids; no two of an ensemble are equal as long as a server makes fewer than 65,536
-/// sessions per millisecond of its life.
+/// Generates session ids. They are unique in the ensemble, also across restarts, as long as the wall clock does not go
+/// back and a server averages fewer than 65,536 new sessions per millisecond of uptime.
 #[derive(Debug)]
 pub(crate) struct SessionIds {
     next: i64,
 }
 
 impl SessionIds {
-    /// Starts from the wall clock: unlike Apache's clock since boot, it does not repeat.
+    /// Seeds the ids from the wall clock. Apache uses the time since boot, which can repeat.
     ///
-    /// Only the low byte of the server id counts.
+    /// Only the low byte of the server id is used.
     pub(crate) fn new(sid: Sid, wall_ms: i64) -> Self {
         let clock = (wall_ms & 0xff_ffff_ffff) << 16;
         Self {
@@ -23,12 +23,14 @@ impl SessionIds {
         }
     }
 
-    /// The next id: never 0, which asks for a new session, and never the mark of a container or TTL node.
+    /// Returns the next session id. Skips 0, which requests a new session, and the `ephemeralOwner` values that mark
+    /// container and TTL nodes.
     pub(crate) fn next(&mut self) -> SessionId {
         if self.next == 0 || self.next == container_owner() {
             self.next += 1;
         }
-        // Server 255 gets here for some hours in 35 years, when the high bytes of the clock are 0.
+        // An id looks like a TTL marker only on server 255, for a few hours every 35 years, when the high bytes of the
+        // clock are 0.
         if ttl_of(self.next).is_some() {
             self.next += 1 << 40;
         }

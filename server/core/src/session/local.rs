@@ -1,7 +1,9 @@
-//! Sessions that only this server knows (`LocalSessionTracker`, `UpgradeableSessionTracker`): no
-//! transaction begins or ends them, this server's clock alone says when they are over, and they end
-//! with the role under which they began. The first ephemeral makes a session global: it leaves this
-//! table and gets a createSession transaction with the same id.
+//! Local sessions, which exist only on this server. Mirrors Apache's `LocalSessionTracker` and
+//! `UpgradeableSessionTracker`.
+//!
+//! No transaction creates or closes them. They expire by this server's clock, and end when its role ends. Creating an
+//! ephemeral node upgrades a session to a global one: it leaves this table and gets a createSession transaction with
+//! the same id.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +14,11 @@ use crate::time::Mono;
 
 #[derive(Debug)]
 struct LocalSession {
-    /// As negotiated when it began: what an upgrade makes known to all.
+    /// The timeout negotiated when the session was created. An upgrade to a global session uses at least this timeout.
     first_timeout_ms: i32,
 }
 
-/// The local sessions of this server.
+/// The local sessions of this server, with their expiry deadlines.
 #[derive(Debug)]
 pub(crate) struct LocalSessions {
     sessions: BTreeMap<SessionId, LocalSession>,
@@ -35,7 +37,7 @@ impl LocalSessions {
         }
     }
 
-    /// Begins a session.
+    /// Starts tracking a local session, which expires `timeout_ms` after `now` unless it is touched.
     pub(crate) fn add(&mut self, id: SessionId, timeout_ms: i32, now: Mono) {
         let session = LocalSession {
             first_timeout_ms: timeout_ms,
@@ -52,8 +54,7 @@ impl LocalSessions {
         self.sessions.len() as u64
     }
 
-    /// A sign of life, with the time-out that the connection negotiated; false when the session is
-    /// not one of these.
+    /// Resets a session's deadline to `timeout_ms` after `now`. Returns false if it is not a local session.
     pub(crate) fn touch(&mut self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         let known = self.contains(id);
         if known {
@@ -62,31 +63,30 @@ impl LocalSessions {
         known
     }
 
-    /// Whether the session is one of these, and [`LocalSessions::touch`] would change nothing.
+    /// Whether `id` is a local session whose deadline [`LocalSessions::touch`] would not postpone.
     pub(crate) fn is_touched(&self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         self.expiry.is_touched(id, now, ms(timeout_ms))
     }
 
-    /// The session is about to become global, or has ended; gives the time-out that it began with,
-    /// ms.
+    /// Removes a session that has ended or is being upgraded to a global one. Returns its original timeout in ms.
     pub(crate) fn remove(&mut self, id: SessionId) -> Option<i32> {
         self.expiry.remove(id);
         self.sessions.remove(&id).map(|s| s.first_timeout_ms)
     }
 
-    /// Forgets all: the role under which they began is over.
+    /// Drops all local sessions, when this server's role ends.
     pub(crate) fn clear(&mut self) {
         for id in std::mem::take(&mut self.sessions).into_keys() {
             self.expiry.remove(id);
         }
     }
 
-    /// When the next session may be due.
+    /// Returns the earliest expiry deadline of any local session.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.expiry.next()
     }
 
-    /// Sessions whose time is over; they are forgotten.
+    /// Removes and returns the sessions that have expired.
     pub(crate) fn take_expired(&mut self, now: Mono) -> Vec<SessionId> {
         let due = self.expiry.take_due(now);
         for id in &due {
@@ -95,7 +95,7 @@ impl LocalSessions {
         due
     }
 
-    /// All deadlines, soonest first, with the sessions of each.
+    /// Returns all deadlines, earliest first, each with the sessions that expire then.
     pub(crate) fn deadlines(&self) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
         self.expiry.buckets()
     }

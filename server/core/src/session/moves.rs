@@ -1,13 +1,13 @@
-//! The move table: the latest reconnect of each session, replicated in the memory of a quorum.
+//! The move table: the latest reconnect ("move") of each session, replicated in the memory of a quorum.
 //!
 //! Only the leader of an epoch knows which server owns a session. A connection that outlives that leader needs other
-//! evidence that its client has not moved. Otherwise a delayed write on it could be executed after the client has
-//! reconnected elsewhere, synced, and seen that the write did not happen.
+//! evidence that its client has not moved. Otherwise a delayed write on that connection could be executed after the
+//! client has reconnected elsewhere, synced, and seen that the write did not happen.
 //!
-//! The leader sends each reconnect to all learners before it answers the client's next sync, which takes a quorum round
-//! trip on the same links. So a quorum has every move that a client can rely on. The next leader merges the tables of a
-//! quorum and sends the result to each learner. A server that restarts, or follows a leader without a move table,
-//! covers no epoch until it gets a table again.
+//! The leader sends each move to all learners before it answers the sync that completes the reconnect, which takes a
+//! quorum round trip on the same links. So a quorum has every move that a client can rely on. The next leader merges
+//! the tables of a quorum and sends the result to each learner. After a server restarts, or follows a leader without a
+//! move table, its table is not complete for any epoch until it receives a new one.
 
 use std::collections::BTreeMap;
 
@@ -16,34 +16,35 @@ use zk_wire::{Epoch, SessionId};
 
 use crate::ensemble::Ensemble;
 
-/// The moves that this server knows.
+/// The latest reconnect of each session, as far as this server knows.
 #[derive(Debug, Default)]
 pub(crate) struct MoveTable {
-    /// At most one entry per live session. An entry only grows.
+    /// At most one entry per live session. A session's move id never decreases.
     latest: BTreeMap<SessionId, MoveId>,
-    /// Invariant: `latest` has every move of this epoch and later ones that this server has acknowledged, or that a
-    /// quorum had acknowledged when this server got the table. `None`: nothing is known to be complete.
+    /// The first epoch for which the table is complete; `None` if there is none. Invariant: `latest` reflects every
+    /// move since that epoch that this server has acknowledged, or that a quorum had acknowledged when this server
+    /// received the table.
     pub(crate) complete_since: Option<Epoch>,
 }
 
 impl MoveTable {
-    /// Records a reconnect, unless a later one is known.
+    /// Records a reconnect of a session, unless a later one is already known.
     pub(crate) fn record(&mut self, session: SessionId, id: MoveId) {
         let latest = self.latest.entry(session).or_insert(id);
         *latest = (*latest).max(id);
     }
 
-    /// The latest reconnect of a session.
+    /// Returns the id of a session's latest known reconnect.
     pub(crate) fn latest(&self, session: SessionId) -> Option<MoveId> {
         self.latest.get(&session).copied()
     }
 
-    /// Forgets a session that has ended.
+    /// Removes the entry of a session that has ended.
     pub(crate) fn remove(&mut self, session: SessionId) {
         self.latest.remove(&session);
     }
 
-    /// The whole table as packets.
+    /// Encodes the whole table as `Moves` packets, followed by a `MovesEnd`.
     pub(crate) fn packets(&self) -> Vec<SessionPacket> {
         let moves: Vec<_> = self.latest.iter().map(|(s, id)| (*s, *id)).collect();
         let parts = moves.chunks(SESSIONS_PER_PACKET);
@@ -54,9 +55,11 @@ impl MoveTable {
             .collect()
     }
 
-    /// Concludes the merge of the tables that servers reported to the leader of `epoch`, each with its
-    /// `complete_since`. The result covers an epoch if a quorum of them does: that quorum overlaps the one that
-    /// acknowledged any move.
+    /// Sets `complete_since` after the new leader of `epoch` has merged the move tables. `reports` holds each server's
+    /// `complete_since`.
+    ///
+    /// The merged table is complete for an epoch if the tables of a quorum are, because that quorum overlaps every
+    /// quorum that acknowledged a move.
     pub(crate) fn merged(
         &mut self,
         epoch: Epoch,

@@ -1,4 +1,5 @@
-//! Who is alive and who owns it: the leader's view, which decides (`SessionTrackerImpl`).
+//! The leader's authoritative record of global sessions: their expiry deadlines and owning servers. Mirrors Apache's
+//! `SessionTrackerImpl`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,12 +10,12 @@ use super::expiry::ExpiryQueue;
 use crate::io::LinkId;
 use crate::time::Mono;
 
-/// The server through which a session talks.
+/// The server to which a session's client is connected. The leader accepts the session's writes only from this server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Owner {
-    /// The leader itself.
     Here,
-    /// A learner, by its connection. Nothing that comes late over an older one counts.
+    /// A learner, identified by its connection to the leader, so that delayed requests on an older connection are
+    /// refused.
     Learner(LinkId),
 }
 
@@ -22,20 +23,20 @@ pub(crate) enum Owner {
 struct Session {
     timeout_ms: u64,
     owner: Option<Owner>,
-    /// Whether its client has reconnected under this leader, so that an old connection may be left somewhere.
+    /// Whether the client has reconnected under this leader, so that another server may still have its old connection.
     reconnected: bool,
     closing: bool,
 }
 
-/// Ended sessions that are remembered: many more than learners can have requests under way for.
+/// Number of ended sessions to remember. Far more than the sessions for which learners can have requests in flight.
 const ENDED_MAX: usize = 10_000;
 
-/// Global sessions with their deadlines.
+/// Tracks the deadlines and owners of all global sessions on the leader.
 #[derive(Debug)]
 pub(crate) struct SessionTracker {
     sessions: BTreeMap<SessionId, Session>,
-    /// Sessions that ended, so that a late request of one is not taken for that of a local session
-    /// of another server; oldest first.
+    /// Recently ended sessions, oldest first. Keeps a late request of an ended session from being mistaken for a
+    /// request of another server's local session.
     ended: VecDeque<SessionId>,
     ended_ids: BTreeSet<SessionId>,
     expiry: ExpiryQueue,
@@ -46,8 +47,8 @@ fn ms(timeout_ms: i32) -> u64 {
 }
 
 impl SessionTracker {
-    /// Tracks `sessions`, each with its full time-out from `now` on: time without a leader does not
-    /// count against a session.
+    /// Creates a tracker in which each of `sessions` has its full timeout from `now`, so that time without a leader
+    /// does not count against a session.
     pub(crate) fn new(
         sessions: impl Iterator<Item = (SessionId, i32)>,
         tick_ms: u64,
@@ -65,7 +66,7 @@ impl SessionTracker {
         tracker
     }
 
-    /// Begins to track a session; a known one is touched.
+    /// Starts tracking a session. If it is already tracked, resets its deadline and sets its owner, if one is given.
     pub(crate) fn add(&mut self, id: SessionId, timeout_ms: i32, owner: Option<Owner>, now: Mono) {
         let session = self.sessions.entry(id).or_insert(Session {
             timeout_ms: ms(timeout_ms),
@@ -81,8 +82,8 @@ impl SessionTracker {
         }
     }
 
-    /// Keeps a session alive for at least `timeout_ms`; false when it is gone or closing. The deadline never moves
-    /// back, because a lease may depend on it.
+    /// Keeps a session alive for at least `timeout_ms`. Returns false if it is unknown or closing. The deadline never
+    /// moves earlier, because a lease may depend on it.
     pub(crate) fn touch(&mut self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         match self.sessions.get_mut(&id) {
             Some(session) if !session.closing => {
@@ -96,23 +97,23 @@ impl SessionTracker {
         }
     }
 
-    /// Whether the session lives, and [`SessionTracker::touch`] would not move its deadline.
+    /// Whether the session is alive, and [`SessionTracker::touch`] would not postpone its deadline.
     pub(crate) fn is_touched(&self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         self.expiry.is_touched(id, now, ms(timeout_ms))
     }
 
-    /// Whether there is such a session, closing or not.
+    /// Whether the session is tracked, even if it is closing.
     pub(crate) fn knows(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)
     }
 
-    /// Whether a living session acts through another server than `owner`.
+    /// Whether the session is alive and owned by a server other than `owner`.
     pub(crate) fn has_moved(&self, id: SessionId, owner: Owner) -> bool {
         let session = self.sessions.get(&id).filter(|s| !s.closing);
         session.and_then(|s| s.owner).is_some_and(|o| o != owner)
     }
 
-    /// Whether the session lives and may act through `owner`; an unowned one becomes its.
+    /// Checks that the session is alive and owned by `owner`. A session without an owner is assigned to `owner`.
     pub(crate) fn check(&mut self, id: SessionId, owner: Owner) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&id) {
             Some(session) if !session.closing => {
@@ -126,7 +127,8 @@ impl SessionTracker {
         }
     }
 
-    /// A client came back through `owner`; false when its session is gone or closing.
+    /// Makes `owner` the owner of a session whose client has reconnected, and resets its deadline. Returns false if the
+    /// session is unknown or closing.
     pub(crate) fn reopen(
         &mut self,
         id: SessionId,
@@ -138,13 +140,14 @@ impl SessionTracker {
         if let Some(session) = self.sessions.get_mut(&id).filter(|_| alive) {
             session.owner = Some(owner);
             session.reconnected = true;
-            // The new connection may have a shorter timeout, and the leases of earlier ones are void.
+            // Unlike a touch, a reconnect may move the deadline earlier: its timeout may be shorter, and the leases of
+            // earlier connections no longer matter.
             self.expiry.touch(id, now, session.timeout_ms);
         }
         alive
     }
 
-    /// The sessions whose clients have reconnected, and last to another server than `owner`.
+    /// Returns the sessions that have reconnected under this leader and are now owned by a server other than `owner`.
     pub(crate) fn reconnected_elsewhere(
         &self,
         owner: Owner,
@@ -155,8 +158,8 @@ impl SessionTracker {
             .map(|(id, _)| *id)
     }
 
-    /// A learner has another connection: what acted through the old one, over which nothing comes any
-    /// more, acts through the new one. A session that moved to another server stays there.
+    /// Transfers the sessions owned by a learner's closed link `from` to its new link `to`. Sessions that have moved to
+    /// another server stay there.
     pub(crate) fn pass_on(&mut self, from: LinkId, to: LinkId) {
         for session in self.sessions.values_mut() {
             if session.owner == Some(Owner::Learner(from)) {
@@ -165,7 +168,7 @@ impl SessionTracker {
         }
     }
 
-    /// From here on the session answers no request.
+    /// Marks a session as closing: its writes, touches and reconnects fail from now on, and it has no deadline.
     pub(crate) fn set_closing(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;
@@ -173,7 +176,7 @@ impl SessionTracker {
         self.expiry.remove(id);
     }
 
-    /// Forgets a session whose end is applied.
+    /// Removes a session whose closeSession has been applied, and remembers it as recently ended.
     pub(crate) fn remove(&mut self, id: SessionId) {
         self.sessions.remove(&id);
         self.expiry.remove(id);
@@ -188,22 +191,22 @@ impl SessionTracker {
         }
     }
 
-    /// Whether the session ended not long ago.
+    /// Whether the session is among the last `ENDED_MAX` that ended.
     pub(crate) fn has_ended(&self, id: SessionId) -> bool {
         self.ended_ids.contains(&id)
     }
 
-    /// All deadlines, soonest first, with the sessions of each.
+    /// Returns all deadlines, earliest first, each with the sessions that expire then.
     pub(crate) fn deadlines(&self) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
         self.expiry.buckets()
     }
 
-    /// When the next session may be due.
+    /// Returns the earliest expiry deadline of any session.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.expiry.next()
     }
 
-    /// Takes a session whose time is over. It is closing from now on.
+    /// Returns one session whose deadline has passed, and marks it as closing.
     pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<SessionId> {
         self.expiry.pop_due(now).inspect(|id| self.set_closing(*id))
     }

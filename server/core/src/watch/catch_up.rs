@@ -1,5 +1,5 @@
-//! What a client missed while it had no connection: setWatches and setWatches2
-//! (`DataTree.setWatches`).
+//! Restores a client's watches after a reconnect (setWatches and setWatches2), and finds the events that it has missed.
+//! Mirrors Apache's `DataTree.setWatches`.
 
 use zk_wire::client::{CarriedWatches, EventKind, WatcherEvent};
 
@@ -8,8 +8,9 @@ use super::table::WatchTable;
 use crate::db::{Database, Node};
 use crate::io::ConnId;
 
-/// Registers carried watches; what they have missed comes back as events, list by list. As with any watch, a
-/// change of a node that the client may not read uses the watch up without an event.
+/// Registers the watches of a setWatches request. A one-shot watch whose node has changed in the meantime is returned
+/// as an event instead, in the order data, exist, child. If the client may not read that node, the watch is consumed
+/// without an event.
 pub(crate) fn catch_up(
     table: &mut WatchTable,
     db: &Database,

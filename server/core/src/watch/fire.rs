@@ -1,4 +1,4 @@
-//! Changes become events: as in `DataTree` and its watch managers.
+//! Maps changes of the tree to watch events, as Apache's `DataTree` and its watch managers do.
 
 use zk_wire::client::{EventKind, WatcherEvent};
 
@@ -7,17 +7,18 @@ use super::table::WatchTable;
 use crate::db::{AclList, Change, parent_of};
 use crate::io::ConnId;
 
-/// An event, and who watches for it.
+/// A watch event and the connections whose watches it has triggered.
 #[derive(Debug)]
 pub(crate) struct Notification {
     pub(crate) event: WatcherEvent,
-    /// Who may not read this is not notified, though its watch is used up.
+    /// The ACL of the event's node. A watcher without READ permission is not notified, but its one-shot watch is still
+    /// consumed.
     pub(crate) acl: AclList,
-    /// In the order of their numbers.
+    /// The watching connections, in ascending order of id.
     pub(crate) conns: Vec<ConnId>,
 }
 
-/// Events of one change, in the order in which they must leave.
+/// Triggers the watches for one change, and returns the notifications in the order in which they must be sent.
 pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification> {
     let mut out = Vec::new();
     let mut tell = |conns: Vec<ConnId>, kind: EventKind, path: &str, acl: &AclList| {

@@ -1,27 +1,27 @@
-//! The kinds of watches (`WatcherMode`, `WatchStats`, `Watcher.WatcherType`).
+//! The kinds of watches. Mirrors Apache's `WatcherMode`, `WatchStats` and `Watcher.WatcherType`.
 
-/// Which registry a watch is in.
+/// Distinguishes watches on a node's data from watches on its children, like Apache's two watch managers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Registry {
-    /// Of exists, getData and addWatch.
+    /// Watches on a node's existence and data, set by exists, getData and addWatch.
     Data,
-    /// Of getChildren and addWatch.
+    /// Watches on a node's list of children, set by getChildren and non-recursive addWatch.
     Child,
 }
 
-/// How long a watch lasts, and how far it reaches.
+/// The lifetime and scope of a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Used up by the first event.
+    /// A one-shot watch, removed by its first event.
     Standard,
-    /// Stays; of one path.
+    /// A watch on one path that stays registered after it fires.
     Persistent,
-    /// Stays; of a path and everything below it.
+    /// A persistent watch on a path and all of its descendants.
     Recursive,
 }
 
 impl Mode {
-    /// As addWatch names it; there is no number for standard watches.
+    /// Decodes the mode of an addWatch request. One-shot watches have no wire value.
     pub(crate) fn from_wire(number: i32) -> Option<Self> {
         match number {
             0 => Some(Self::Persistent),
@@ -39,7 +39,8 @@ impl Mode {
     }
 }
 
-/// The watches of one connection on one path in one registry; they do not touch each other.
+/// A bit set of the watch modes that one connection has on one path in one registry. The modes are independent of each
+/// other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Modes(u8);
 
@@ -61,23 +62,23 @@ impl Modes {
     }
 }
 
-/// What checkWatches and removeWatches are about.
+/// The type of watch that a checkWatches or removeWatches request selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WatcherType {
-    /// One-shot watches on the children.
+    /// One-shot watches on a node's children.
     Children,
-    /// One-shot watches on node and data.
+    /// One-shot watches on a node's existence and data.
     Data,
-    /// All there are.
+    /// Watches of any type.
     Any,
-    /// Persistent ones.
+    /// Persistent watches that are not recursive.
     Persistent,
-    /// Persistent recursive ones.
+    /// Persistent recursive watches.
     Recursive,
 }
 
 impl WatcherType {
-    /// As it is on the wire.
+    /// Decodes the watcher type of a checkWatches or removeWatches request.
     pub(crate) fn from_wire(number: i32) -> Option<Self> {
         match number {
             1 => Some(Self::Children),

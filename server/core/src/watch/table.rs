@@ -1,7 +1,7 @@
-//! Registrations of watches (`WatchManager`): two registries, data and child.
+//! The table of registered watches, indexed by path and by connection. Mirrors Apache's `WatchManager`.
 //!
-//! Both share one table, for a connection that watches a path often does so in both. A path is kept
-//! once, and most paths have one watcher.
+//! Data and child watches share one table, because a connection often sets both on the same path. Each path is stored
+//! once, and the common case of a single watcher needs no map.
 
 use std::collections::{BTreeMap, BTreeSet, btree_set};
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use std::sync::Arc;
 use super::modes::{Mode, Modes, Registry, WatcherType};
 use crate::io::ConnId;
 
-/// What a watched path costs beside its text, bytes: its place in the table, which is half empty at worst,
-/// and what the allocator keeps for itself.
+/// Memory overhead of a watched path, excluding its text: its B-tree slot (nodes are half empty at worst) and allocator
+/// overhead.
 const PATH_BYTES: u64 = 112;
 
-/// What a connection that watches a path costs, bytes.
+/// Memory used for each connection that watches a path.
 const WATCHER_BYTES: u64 = 64;
 
-/// Paths of closed connections that are removed at a time.
+/// Maximum number of a closed connection's watched paths that one `purge` call removes.
 const PURGED_AT_ONCE: usize = 2048;
 
 fn path_bytes(path: &str) -> u64 {
@@ -49,7 +49,7 @@ impl Watch {
         self.data.is_empty() && self.child.is_empty()
     }
 
-    /// A path counts once in each registry, whatever the modes.
+    /// Number of registries (data, child) in which the connection watches this path, regardless of the modes.
     fn count(self) -> u64 {
         u64::from(!self.data.is_empty()) + u64::from(!self.child.is_empty())
     }
@@ -92,7 +92,7 @@ impl Watch {
     }
 }
 
-/// The watchers of one path, in the order of their connections.
+/// The watchers of one path, ordered by connection id. A single watcher is stored inline.
 #[derive(Debug)]
 enum Watchers {
     One(ConnId, Watch),
@@ -138,40 +138,40 @@ impl Watchers {
     }
 }
 
-/// Both registries, and what each connection has in them.
+/// The data and child watches of all connections, indexed by path and by connection.
 #[derive(Debug, Default)]
 pub(crate) struct WatchTable {
     by_path: BTreeMap<Arc<str>, Watchers>,
     by_conn: BTreeMap<ConnId, BTreeSet<Arc<str>>>,
-    /// Closed connections with the paths that are still to be removed for them.
+    /// Closed connections, each with the watched paths that have not been purged yet.
     closed: Vec<(ConnId, btree_set::IntoIter<Arc<str>>)>,
     len: u64,
     bytes: u64,
-    /// Recursive watches: without any, nobody has to look at the ancestors of a path.
+    /// Number of recursive watches. While it is 0, triggering a path skips the lookup of its ancestors.
     recursive: u64,
 }
 
 impl WatchTable {
-    /// Number of registrations: one per connection, path and registry.
+    /// Number of registered watches, counting one per connection, path and registry.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// Memory that they take, bytes: each path once, whoever watches it.
+    /// Estimated memory use of all watches. Each path counts once, however many connections watch it.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Whether all watches together are within `bytes_max` when the connection watches this path, too.
+    /// Whether the table stays within `bytes_max` if `conn` also watches `path`.
     pub(crate) fn has_room(&self, conn: ConnId, path: &str, bytes_max: u64) -> bool {
         let free = bytes_max.saturating_sub(self.bytes);
-        // What nearly always holds needs no look at the table.
+        // Test the common case first, which needs no table lookup.
         free >= path_bytes(path) + WATCHER_BYTES
             || !self.get(conn, path).is_empty()
             || (free >= WATCHER_BYTES && self.by_path.contains_key(path))
     }
 
-    /// All watches on data, by connection.
+    /// Returns the connection and path of every data watch, ordered by connection.
     pub(crate) fn data_watches(&self) -> impl Iterator<Item = (ConnId, &str)> {
         let watches = |conn, path: &Arc<str>| {
             let watch = self.by_path.get(path).map(|w| w.get(conn));
@@ -183,7 +183,7 @@ impl WatchTable {
         })
     }
 
-    /// Of the watches on data: how many connections have some, on how many paths, and how many they are.
+    /// Returns the number of connections with data watches, of paths with data watches, and of data watches.
     pub(crate) fn data_counts(&self) -> [u64; 3] {
         let mut conns = BTreeSet::new();
         let (mut paths, mut total) = (0, 0);
@@ -207,7 +207,8 @@ impl WatchTable {
             .unwrap_or_default()
     }
 
-    /// The one place where a watch changes.
+    /// Replaces a connection's watches on `path`. All changes go through this function, which keeps the indexes and
+    /// counters consistent.
     fn set(&mut self, conn: ConnId, path: &str, watch: Watch) {
         let before = self.get(conn, path);
         if before == watch {
@@ -245,7 +246,7 @@ impl WatchTable {
         }
     }
 
-    /// Registers; the same watch twice is one.
+    /// Registers a watch. Registering the same watch again has no effect.
     pub(crate) fn add(&mut self, conn: ConnId, registry: Registry, mode: Mode, path: &str) {
         let mut watch = self.get(conn, path);
         let modes = watch.modes_mut(registry);
@@ -253,7 +254,8 @@ impl WatchTable {
         self.set(conn, path, watch);
     }
 
-    /// Registers as addWatch does: a recursive watch needs no other registry than that of data.
+    /// Registers a persistent watch, as addWatch does. A recursive watch goes into the data registry only, any other
+    /// into both.
     pub(crate) fn add_lasting(&mut self, conn: ConnId, mode: Mode, path: &str) {
         self.add(conn, Registry::Data, mode, path);
         if mode != Mode::Recursive {
@@ -261,12 +263,12 @@ impl WatchTable {
         }
     }
 
-    /// Whether the connection has such a watch on exactly this path.
+    /// Whether the connection has a watch of type `kind` on exactly this path.
     pub(crate) fn has(&self, conn: ConnId, kind: WatcherType, path: &str) -> bool {
         self.get(conn, path).has(kind)
     }
 
-    /// Removes such watches of the connection on exactly this path; false when there was none.
+    /// Removes the connection's watches of type `kind` on exactly this path. Returns false if there were none.
     pub(crate) fn remove(&mut self, conn: ConnId, kind: WatcherType, path: &str) -> bool {
         let before = self.get(conn, path);
         let after = before.without(kind);
@@ -274,8 +276,8 @@ impl WatchTable {
         before != after
     }
 
-    /// Who is to be notified of something at `path`, each once, in the order of their connections; uses
-    /// up the standard watches among them.
+    /// Returns the connections to notify of an event at `path`, sorted and without duplicates. Removes the one-shot
+    /// watches that fire.
     pub(crate) fn trigger(&mut self, registry: Registry, path: &str) -> Vec<ConnId> {
         let mut reported = Vec::new();
         let mut used = Vec::new();
@@ -314,7 +316,8 @@ impl WatchTable {
         reported
     }
 
-    /// Forgets a connection. If it watches very many paths, [`WatchTable::purge`] has to finish that.
+    /// Removes the watches of a closed connection. Beyond the first `PURGED_AT_ONCE` paths, later calls of
+    /// [`WatchTable::purge`] finish the job.
     pub(crate) fn remove_conn(&mut self, conn: ConnId) {
         if let Some(paths) = self.by_conn.remove(&conn) {
             self.closed.push((conn, paths.into_iter()));
@@ -322,7 +325,7 @@ impl WatchTable {
         }
     }
 
-    /// Removes some watches of the connection that closed last.
+    /// Removes one batch of the watches of the most recently closed connection.
     pub(crate) fn purge(&mut self) {
         let Some((conn, mut paths)) = self.closed.pop() else {
             return;
@@ -341,7 +344,7 @@ impl WatchTable {
     }
 }
 
-/// The paths above `path`, nearest first, the root last; itself is not among them.
+/// Returns the proper ancestors of `path`, from its parent up to the root.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     let mut rest = path;
     std::iter::from_fn(move || {

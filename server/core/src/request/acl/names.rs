@@ -1,21 +1,21 @@
-//! Names that an ACL entry can have in each scheme (`AuthenticationProvider.isValid`), and
-//! networks of addresses.
+//! Validates the names in ACL entries for each scheme (Apache's `AuthenticationProvider.isValid`), and matches IP
+//! addresses against CIDR networks.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Whether `name` can stand in an ACL under `scheme`, which is enabled.
+/// Whether `name` is a valid ACL id for `scheme`. The caller has checked that the scheme is enabled.
 pub(super) fn is_valid(scheme: &str, name: &str) -> bool {
     match scheme {
         "ip" => parse_net(name).is_some(),
         "digest" => is_digest_id(name),
         "x509" => dn::is_valid(name),
         "sasl" => is_kerberos_name(name),
-        // `ensemble` names no client.
+        // The `ensemble` scheme does not identify clients, so no ACL may use it.
         _ => false,
     }
 }
 
-/// `user:hash`, exactly two parts, trailing empty ones not counted.
+/// Whether `id` has the form `user:hash`. Trailing empty parts are ignored, as by Java's `String.split`.
 fn is_digest_id(id: &str) -> bool {
     let mut parts: Vec<&str> = id.split(':').collect();
     while parts.last().is_some_and(|p| p.is_empty()) {
@@ -24,7 +24,7 @@ fn is_digest_id(id: &str) -> bool {
     parts.len() == 2
 }
 
-/// Anything without `@`, or `name@realm` or `name/host@realm`.
+/// Whether `name` is a valid SASL principal: `name@realm`, `name/host@realm`, or any text without `@`.
 fn is_kerberos_name(name: &str) -> bool {
     let Some((principal, realm)) = name.split_once('@') else {
         return true;
@@ -32,7 +32,7 @@ fn is_kerberos_name(name: &str) -> bool {
     !realm.contains(['/', '@']) && principal.matches('/').count() <= 1
 }
 
-/// An address and how many bits of it count.
+/// Parses `address` or `address/bits` into the address and its prefix length.
 fn parse_net(text: &str) -> Option<(IpAddr, u32)> {
     let (address, bits) = match text.split_once('/') {
         None => (text, None),
@@ -41,7 +41,7 @@ fn parse_net(text: &str) -> Option<(IpAddr, u32)> {
     let address = parse_address(address)?;
     let max = if address.is_ipv4() { 32 } else { 128 };
     let bits = match bits {
-        // A sign is fine with Java's parser, and so are leading zeros.
+        // Parse as `i32`, because Java's parser accepts a sign and leading zeros.
         Some(bits) => u32::try_from(bits.parse::<i32>().ok()?).ok()?,
         None => max,
     };
@@ -50,7 +50,7 @@ fn parse_net(text: &str) -> Option<(IpAddr, u32)> {
 
 fn parse_address(text: &str) -> Option<IpAddr> {
     if text.contains(':') {
-        // Without the form that ends in an IPv4 address.
+        // Reject IPv6 addresses with an embedded IPv4 address, such as `::ffff:1.2.3.4`.
         let address = Some(text).filter(|t| !t.contains('.'))?;
         return address.parse::<Ipv6Addr>().ok().map(IpAddr::V6);
     }
@@ -65,7 +65,7 @@ fn parse_address(text: &str) -> Option<IpAddr> {
         .then_some(IpAddr::V4(Ipv4Addr::from(octets)))
 }
 
-/// Whether `address` lies in `net`.
+/// Whether `address` is in the CIDR network `net`. False if either does not parse.
 pub(super) fn address_matches(address: &str, net: &str) -> bool {
     let (Some(address), Some((net, bits))) = (parse_address(address), parse_net(net)) else {
         return false;
@@ -80,9 +80,9 @@ pub(super) fn address_matches(address: &str, net: &str) -> bool {
     }
 }
 
-/// Distinguished names as `X500Principal` reads them: RFC 2253 with the liberties of RFC 1779.
+/// Validates X.500 distinguished names like Java's `X500Principal`: RFC 2253, plus the looser syntax of RFC 1779.
 mod dn {
-    /// Short names of attribute types that need no number.
+    /// Attribute types that may be written as a keyword instead of an OID.
     const KEYWORDS: [&str; 20] = [
         "CN",
         "C",
@@ -106,7 +106,7 @@ mod dn {
         "SERIALNUMBER",
     ];
 
-    /// Whether the text is a name; the empty one is.
+    /// Whether `text` is a valid distinguished name. The empty string is valid.
     pub(super) fn is_valid(text: &str) -> bool {
         text.is_empty()
             || split(text, &[',', ';'])
@@ -115,8 +115,8 @@ mod dn {
                 .all(is_attribute)
     }
 
-    /// Splits at separators outside of quotes and escapes. The last part has what stays open, and is
-    /// no attribute for it.
+    /// Splits `text` at separators that are neither quoted nor escaped. An unterminated quote or escape ends up in the
+    /// last part, which `is_attribute` then rejects.
     fn split<'a>(text: &'a str, separators: &[char]) -> Vec<&'a str> {
         let (mut quoted, mut escaped) = (false, false);
         let separates = |c: char| {
@@ -150,7 +150,8 @@ mod dn {
         first && parts.clone().next().is_some() && parts.all(is_number)
     }
 
-    /// `#` and pairs of hex digits, something in quotes, or plain text in which specials are escaped.
+    /// Whether `text` is a valid attribute value: `#` and pairs of hex digits, a quoted string, or plain text with its
+    /// special characters escaped.
     fn is_value(text: &str) -> bool {
         let trimmed = text.trim_end();
         if let Some(hex) = trimmed.strip_prefix('#') {
@@ -167,7 +168,7 @@ mod dn {
             });
             return end.is_some_and(|(at, _)| at + 1 == rest.len());
         }
-        // A space at the end may be escaped, and then counts.
+        // Scan the untrimmed text, because a trailing space may be escaped.
         let mut chars = text.chars();
         while let Some(c) = chars.next() {
             match c {

@@ -1,5 +1,5 @@
-//! The `digest` scheme: a user, and the hash of user and password
-//! (`DigestAuthenticationProvider.generateDigest`).
+//! The `digest` auth scheme, whose identities are a user name and a hash of `user:password`. Mirrors Apache's
+//! `DigestAuthenticationProvider.generateDigest`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 use crate::config::DigestAlgorithm;
 
 impl DigestAlgorithm {
-    /// `user:hash` for `user:password`, as it stands in ACLs; anything goes, a missing colon too.
+    /// Converts `user:password` to the `user:hash` form that ACLs contain. Accepts any input, even without a colon.
     #[must_use]
     pub fn identity(self, user_and_password: &[u8]) -> String {
         let text = String::from_utf8_lossy(user_and_password);
@@ -28,7 +28,7 @@ impl DigestAlgorithm {
 mod tests {
     use super::*;
 
-    /// The first two were seen on Apache ZooKeeper 3.9.4.
+    /// The first two expected identities were captured from Apache ZooKeeper 3.9.4.
     #[test]
     fn known_identities() {
         for (credentials, algorithm, expected) in [

@@ -1,6 +1,8 @@
-//! The early check of writes against the state of the server that the client is on
-//! (`ZooKeeperServer.authWriteRequest`): who is refused here costs no
-//! transaction. Whatever is not clear passes on.
+//! The eager ACL check: the client's server checks a write against its own tree before forwarding it to the leader.
+//! Mirrors Apache's `ZooKeeperServer.authWriteRequest`.
+//!
+//! A write that is rejected here costs no transaction. Inconclusive cases, such as a missing node, are left to the
+//! leader.
 
 use zk_wire::client::{CreateOp, ErrorCode, Request};
 use zk_wire::data::perms;
@@ -10,7 +12,7 @@ use crate::config::AuthSettings;
 use crate::db::{Database, parent_of};
 use crate::request::acl;
 
-/// Refuses a write that cannot pass.
+/// Rejects a write whose new ACL is invalid, or for which the client lacks permission in the local tree.
 pub(crate) fn check(
     settings: &AuthSettings,
     db: &Database,

@@ -1,4 +1,5 @@
-//! Answers: to what waits for nothing more, and to what a transaction was waited for.
+//! Sends replies in queue order: to reads that reach the head of their connection's queue, and to writes whose
+//! transaction has been applied. Also sends watch notifications.
 
 use bytes::Bytes;
 use zk_wire::client::response::{encode_error, encode_multi_read_refusal};
@@ -19,7 +20,8 @@ use crate::request::{acl, cost};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
 
-/// The kind of frame that answers the head of a queue; `None` while it waits for the leader.
+/// Returns the kind of reply for the request at the head of a queue, or `None` if that request still waits for the
+/// leader.
 fn ready_frame(head: &Waiting) -> Option<FrameKind> {
     match head {
         Waiting::Read { xid: PING_XID, .. } => Some(FrameKind::PingReply),
@@ -38,7 +40,7 @@ fn ready_frame(head: &Waiting) -> Option<FrameKind> {
 }
 
 impl Clients {
-    /// Answers whatever at the front of the queue waits for nothing more.
+    /// Answers the ready requests at the head of a connection's queue, then schedules its next deferred request.
     pub(super) fn drain(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         self.answer_ready(db, id, out);
         self.schedule(db, id);
@@ -50,7 +52,7 @@ impl Clients {
             let Some(kind) = conn.queue.front().and_then(ready_frame) else {
                 return;
             };
-            // The close would drop a withheld frame.
+            // Send a connection's final reply only under a valid lease: if it were withheld, the close would drop it.
             let is_last = matches!(
                 conn.queue.front(),
                 Some(Waiting::Last { frame: Some(_), .. })
@@ -107,7 +109,7 @@ impl Clients {
         }
     }
 
-    /// The oldest sync of a connection is through.
+    /// Marks the oldest pending sync of a connection as complete, and sends the replies that are now ready.
     pub(crate) fn synced(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
@@ -125,13 +127,14 @@ impl Clients {
         }
     }
 
-    /// Whether a connection here acts for this session.
+    /// Whether the session has a connection to this server.
     pub(crate) fn has_session(&self, session: SessionId) -> bool {
         self.by_session.contains_key(&session)
     }
 
-    /// A transaction was applied: events first, then the reply of the one who asked, then the reads
-    /// that waited for it. Gives the frames that a new session sent ahead.
+    /// Handles an applied transaction: sends watch notifications, then the reply to its client, then the replies to the
+    /// reads queued behind it. If the transaction completes a session handshake, returns the frames that arrived during
+    /// the handshake.
     pub(crate) fn applied(
         &mut self,
         db: &Database,
@@ -152,7 +155,7 @@ impl Clients {
         held
     }
 
-    /// Sends the notifications for changes of the transaction that is being applied.
+    /// Sends the watch notifications for `changes`, which belong to the transaction that is being applied.
     pub(crate) fn notify(
         &mut self,
         db: &Database,
@@ -165,7 +168,7 @@ impl Clients {
         }
     }
 
-    /// Tells of a change those who watch and may read.
+    /// Fires the watches for one change, and notifies the watchers that have READ permission.
     fn tell(&mut self, db: &Database, header: &TxnHeader, change: &Change, out: &mut Outputs) {
         for reported in watch::fire(&mut self.watches, change) {
             out.push(Output::Event(PeerEvent::WatchesFired {
@@ -243,7 +246,7 @@ impl Clients {
         let ended = outcome == TxnOutcome::SessionClosed;
         let frame = encode_outcome(header.xid, header.zxid, outcome);
         if ended {
-            // A client that has closed its session holds no lock.
+            // No lease is needed to send these frames: a client that has closed its session holds no lock.
             self.flush(id, out);
             out.push(Output::ToClient { conn: id, frame });
         } else {
@@ -253,7 +256,7 @@ impl Clients {
         None
     }
 
-    /// Answers a request that takes no transaction, or says why its connection has to close.
+    /// Executes a request that needs no transaction and returns its reply, or the reason to close the connection.
     #[expect(clippy::too_many_arguments, reason = "one answer needs them all")]
     fn answer(
         &mut self,
@@ -303,7 +306,7 @@ impl Clients {
         }
     }
 
-    /// The requests that only concern watches; `None`: not one of them.
+    /// Answers setWatches, addWatch, checkWatches and removeWatches. Returns `None` for any other request.
     fn answer_about_watches(
         &mut self,
         id: ConnId,

@@ -1,4 +1,4 @@
-//! What clients ask for, for the audit log.
+//! Emits audit log events for the writes and logins of clients.
 
 use std::sync::Arc;
 
@@ -12,23 +12,23 @@ use crate::io::{Output, Outputs};
 use crate::request::auth;
 use crate::status::PeerEvent;
 
-/// Tells, where it is asked for.
+/// Emits the audit events of client connections. Callers of `write` and `login` must check `enabled` first.
 #[derive(Debug)]
 pub(super) struct Auditor {
     pub(super) on: bool,
     pub(super) settings: Arc<AuthSettings>,
 }
 
-/// How a client said who it is, and what came of it.
+/// An authentication attempt and its result.
 #[derive(Debug)]
 pub(super) struct Login {
     pub(super) scheme: Option<String>,
-    /// What it proved; `None`: nothing.
+    /// The identities that the client gained; `None` if authentication failed.
     pub(super) proven: Option<Vec<Id>>,
 }
 
 impl Asker {
-    /// A client with these identities, of which one is its address; its names are those of `named`.
+    /// Describes a client for the audit log, with the IP address from `identities` and the user names from `named`.
     fn new(settings: &AuthSettings, session: SessionId, identities: &[Id], named: &[Id]) -> Self {
         let is_address = |id: &&Id| id.scheme.as_deref() == Some("ip");
         let address = identities.iter().find(is_address);
@@ -46,7 +46,7 @@ impl Asker {
 }
 
 impl Auditor {
-    /// A write of this connection was answered; `None`: it never will be.
+    /// Audits a write. `outcome` is `None` if the connection closed before the outcome was known.
     pub(super) fn write(
         &self,
         conn: &Conn,
@@ -64,7 +64,7 @@ impl Auditor {
         out.push(Output::Event(PeerEvent::Audited(Box::new(audited))));
     }
 
-    /// The connection ends, and with it what can be known of its writes under way.
+    /// Audits the in-flight writes of a closing connection, with an unknown outcome.
     pub(super) fn left(&self, conn: &Conn, out: &mut Outputs) {
         if !self.on {
             return;
@@ -76,7 +76,7 @@ impl Auditor {
         }
     }
 
-    /// The client of this connection said who it is.
+    /// Audits an authentication attempt.
     pub(super) fn login(&self, conn: &Conn, login: Login, out: &mut Outputs) {
         let proven = login.proven.is_some();
         let named = login.proven.unwrap_or_default();
@@ -99,7 +99,7 @@ mod tests {
     use super::super::fairness::Deferred;
     use super::*;
 
-    /// A connection with a write under way that was asked for by alice.
+    /// Returns a connection of the user alice with one write in flight.
     fn conn() -> Conn {
         let identities = [("ip", "10.0.0.1"), ("digest", "alice:hash"), ("super", "")];
         let identities: Arc<[Id]> = identities.map(|(scheme, id)| Id::new(scheme, id)).into();

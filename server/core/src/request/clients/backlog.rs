@@ -1,6 +1,7 @@
-//! Frames that wait until they may be handled: those of a connection whose session is not settled, or
-//! which has no leader. All connections together keep within bounds, so each frame is counted for as
-//! long as it waits, and no longer.
+//! Backlogs: the request frames that a connection cannot handle yet, because its session handshake is incomplete, it is
+//! suspended, or its lease awaits renewal.
+//!
+//! The limits apply to all backlogs together, so frames enter and leave a backlog only through `BacklogTotals`.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,7 @@ use crate::config::HoldSettings;
 use crate::io::ClientFrame;
 use crate::status::HoldEnd;
 
-/// The frames of one connection that wait, oldest first.
+/// The request frames that one connection cannot handle yet, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Backlog(VecDeque<ClientFrame>);
 
@@ -18,7 +19,7 @@ impl Backlog {
     }
 }
 
-/// What waits for all connections together.
+/// Number and size of the frames in the backlogs of all connections.
 #[derive(Debug, Default)]
 pub(super) struct Totals {
     frames: u64,
@@ -31,13 +32,13 @@ impl Totals {
         self.bytes += weight(frame);
     }
 
-    /// One more waits.
+    /// Appends a frame to `backlog` and adds it to the totals.
     pub(super) fn push(&mut self, backlog: &mut Backlog, frame: ClientFrame) {
         self.count(&frame);
         backlog.0.push_back(frame);
     }
 
-    /// Those that were taken wait again, in front of what came since.
+    /// Reinserts previously taken frames at the front of `backlog`, ahead of those that have arrived since.
     pub(super) fn put_back(&mut self, backlog: &mut Backlog, frames: VecDeque<ClientFrame>) {
         for frame in frames.into_iter().rev() {
             self.count(&frame);
@@ -45,7 +46,7 @@ impl Totals {
         }
     }
 
-    /// All of a connection, which do not wait any more.
+    /// Empties `backlog`, subtracts its frames from the totals, and returns them.
     pub(super) fn take(&mut self, backlog: &mut Backlog) -> VecDeque<ClientFrame> {
         let frames = std::mem::take(&mut backlog.0);
         let bytes: u64 = frames.iter().map(weight).sum();
@@ -54,7 +55,7 @@ impl Totals {
         frames
     }
 
-    /// Which of the bounds is passed.
+    /// Returns the limit that the totals exceed, if any.
     pub(super) fn excess(&self, bounds: &HoldSettings) -> Option<HoldEnd> {
         if self.frames > bounds.requests_max {
             Some(HoldEnd::Requests)

@@ -1,4 +1,4 @@
-//! One connection: who is at its other end, and what it waits for.
+//! The state of one client connection: its session, its identities and its queue of pending requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
 use crate::time::Mono;
 
-/// The most identities of one connection. An ACL check compares each with each entry.
+/// Maximum number of identities per connection. An ACL check compares every identity with every ACL entry.
 const IDENTITIES_MAX: usize = 256;
 
-/// A write under way, as it was asked: what the next leader is asked in case it never came to be.
+/// A write as the client sent it, retained for the audit log and for resubmission after a leader change.
 #[derive(Debug)]
 pub(super) struct Kept {
     pub(super) op: OpCode,
@@ -27,37 +27,37 @@ pub(super) struct Kept {
     pub(super) identities: Arc<[Id]>,
 }
 
-/// What a connection waits for, oldest first.
+/// An unanswered request in a connection's FIFO queue. Only the head of the queue may be answered.
 #[derive(Debug)]
 pub(super) enum Waiting {
-    /// The transaction that creates its session.
+    /// A connect request that waits for its createSession transaction.
     Connect,
-    /// A write of its own.
+    /// A write that waits for its transaction to be applied.
     Write { xid: Xid, kept: Kept },
-    /// Its closeSession.
+    /// A closeSession that waits for its transaction to be applied.
     Close { xid: Xid },
-    /// Nothing but what is before it; then the end of a session that no other server knows.
+    /// A closeSession of a local session, which needs no transaction.
     CloseLocal { xid: Xid },
-    /// The leader's answer to a sync.
+    /// A sync request. `done` is set when the leader has answered it.
     Sync {
         xid: Xid,
         path: Option<String>,
         body: Bytes,
         done: bool,
     },
-    /// Nothing but what is before it; asked by whoever the client was at that time.
+    /// A read, with the identities that the client had when the read was queued.
     Read {
         xid: Xid,
         request: Request,
         identities: Arc<[Id]>,
     },
-    /// Nothing but what is before it; then an error as of then.
+    /// An error reply. Its zxid is filled in when it reaches the head of the queue.
     Error { xid: Xid, code: ErrorCode },
-    /// Nothing but what is before it; then an error and the end of an empty list, as of then.
+    /// An error reply to a multiRead, whose body is the terminator of an empty result list.
     MultiReadError { xid: Xid, code: ErrorCode },
-    /// Nothing but what is before it; the answer is known.
+    /// A reply that is already encoded, and waits only for the earlier replies.
     Known(Bytes),
-    /// Nothing but what is before it; then the end, perhaps with a last word.
+    /// Closes the connection after all earlier replies, first sending `frame` if there is one.
     Last {
         frame: Option<Bytes>,
         why: &'static str,
@@ -68,41 +68,43 @@ pub(super) enum Waiting {
 pub(super) struct Conn {
     pub(super) session: SessionId,
     pub(super) timeout_ms: i32,
-    /// Who the client is by now; grows with each auth.
+    /// The client's current identities. Each successful authentication adds to them.
     pub(super) identities: Arc<[Id]>,
-    /// The exchange that proves a name; `None`: SASL is not configured.
+    /// The state of the DIGEST-MD5 exchange; `None` if no SASL users are configured.
     pub(super) sasl: Option<Box<DigestMd5>>,
-    /// Mirrors the request's trailing byte in the response.
+    /// The optional `readOnly` flag of the connect request. The response has the flag only if the request did.
     pub(super) read_only: Option<bool>,
-    /// Whether the session is settled; until then frames are held.
+    /// Whether the session handshake is complete. Until then, request frames wait in the backlog.
     pub(super) open: bool,
-    /// `None` for a local session.
+    /// The session lease that permits sending to the client; `None` for a local session.
     pub(super) lease: Option<Lease>,
-    /// Without a leader that knows the session: frames are held, and this is when the connection
-    /// closes at last.
+    /// The deadline at which this connection closes, if it is suspended (waiting for a leader).
     pub(super) suspended: Option<Mono>,
-    /// The reconnect that opened this connection; `None` if it created its session, or the leader numbers no moves.
+    /// The id of the reconnect that opened this connection; `None` if the connection created its session, or the leader
+    /// assigns no move ids.
     pub(super) move_id: Option<MoveId>,
-    /// True if a later reconnect of the session is known. Invariant: such a connection is never resumed.
+    /// True if the session is known to have reconnected after this connection was opened. Invariant: such a connection
+    /// is never resumed.
     pub(super) moved: bool,
-    /// Whether the last frame that counts has come: the end is in the queue.
+    /// Whether a request that ends the connection is queued. Later frames are discarded.
     pub(super) closing: bool,
     pub(super) held: Backlog,
     pub(super) deferred: Deferred,
     pub(super) queue: VecDeque<Waiting>,
-    /// While a large read is in progress, the frames that follow its reply. Invariant: `queue` is empty meanwhile.
+    /// Outgoing frames that must follow the reply to the large read in progress; `None` if there is no such read.
+    /// Invariant: `queue` is empty while this is `Some`.
     pub(super) behind_read: Option<Vec<(FrameKind, Bytes)>>,
 }
 
 impl Conn {
-    /// Whether `ids` may be added, if all identities may have `bytes_max`.
+    /// Whether adding `ids` keeps the connection's identities within `IDENTITIES_MAX` and `bytes_max`.
     pub(super) fn has_room_for(&self, ids: &[Id], bytes_max: u64) -> bool {
         let new = ids.iter().filter(|id| !self.identities.contains(id));
         let all: Vec<&Id> = self.identities.iter().chain(new).collect();
         all.len() <= IDENTITIES_MAX && identities_bytes(all) <= bytes_max
     }
 
-    /// Adds identities; the same one twice is one.
+    /// Adds identities, skipping duplicates.
     pub(super) fn add_identities(&mut self, ids: impl IntoIterator<Item = Id>) {
         for id in ids {
             if !self.identities.contains(&id) {
@@ -112,7 +114,7 @@ impl Conn {
     }
 }
 
-/// A request that the leader has to see.
+/// A client request to be submitted to the leader.
 #[derive(Debug)]
 pub(crate) struct Submission {
     pub(crate) conn: ConnId,
@@ -122,15 +124,15 @@ pub(crate) struct Submission {
     pub(crate) what: Submitted,
 }
 
-/// What is submitted.
+/// The operation of a request that is submitted to the leader.
 #[derive(Debug)]
 pub(crate) enum Submitted {
-    /// A write, and its body as the client sent it.
+    /// A decoded write, and its raw body for forwarding.
     Write(Request, Bytes),
-    /// A write that cannot be carried out, but takes its place among the others; and its body.
+    /// The opcode and raw body of a malformed write, which is still ordered with the other writes and fails as a
+    /// transaction.
     Undecodable(OpCode, Bytes),
-    /// closeSession.
     Close,
-    /// sync.
+    /// A sync request with its raw body.
     Sync(Bytes),
 }

@@ -1,4 +1,4 @@
-//! Logins are judged by other credentials than before.
+//! Applies reloaded authentication settings to the open client connections.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use crate::config::AuthSettings;
 use crate::request::auth;
 
 impl Clients {
-    /// Judges what clients say they are by these settings from here on, and again who is super. What a client
-    /// asked before was asked by whoever it was then.
+    /// Replaces the authentication settings, and revokes the superuser rights of connections whose digest no longer
+    /// grants them. Requests that are already queued keep their identities.
     pub(crate) fn judge_by(&mut self, settings: &AuthSettings) {
         for conn in self.conns.values_mut() {
             if auth::is_super_no_more(&self.settings, settings, &conn.identities) {

@@ -1,12 +1,13 @@
 //! Fair scheduling between connections, so that an expensive client slows down mostly itself.
 //!
-//! A cheap request is executed when it arrives. An expensive one (`request/cost.rs`) is deferred, with all later requests
-//! of its connection. Ticks execute deferred requests within a budget, so a cheap request waits for about one expensive
-//! one. Connections take turns by self-clocked fair queueing: the next request is the one that would finish first if all
-//! connections had equal shares.
+//! A cheap request is executed when it arrives. An expensive one (`request/cost.rs`) is deferred, along with all later
+//! requests of its connection. Each tick executes deferred requests within a budget, so a cheap request waits for about
+//! one expensive one. Connections take turns by self-clocked fair queueing: the next request is the one that would
+//! finish first if all connections had equal shares.
 //!
-//! Writes also need room in the write window, which bounds what this server has submitted and not yet applied. That is the
-//! backpressure on the leader, and it limits how much expensive work a cheap write can find ahead of it on any server.
+//! Writes also need room in the write window, which limits the cost of the writes that this server has submitted but
+//! not yet applied. The window provides backpressure when the leader is slow, and limits the expensive work that can be
+//! queued ahead of a cheap write on any server.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -24,18 +25,21 @@ use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::request::auth;
 use crate::request::cost::{CHEAP_MAX, Estimator, LOCKED_READ_MAX, identities_bytes};
 
-/// An expensive write is submitted while the window holds less than this cost. One write counts at most this much.
+/// An expensive write is submitted only while the total cost of the writes in flight is below this limit. Also caps the
+/// cost that a single write counts for.
 pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
 
-/// The same limit for cheap writes. Expensive ones cannot reach it.
+/// A cheap write is submitted only while the total cost of the writes in flight is below this limit. Expensive writes
+/// alone cannot reach it.
 const WINDOW_CHEAP: u64 = 4 * WINDOW_EXPENSIVE;
 
-/// The writes that this server has submitted and not applied, also those of closed connections.
+/// The write window: the writes that this server has submitted but not yet applied, including those of closed
+/// connections.
 #[derive(Debug, Default)]
 struct Window {
-    /// With their costs, in the order in which the leader proposes them.
+    /// Session, xid and cost of each write in flight, in the order in which the leader proposes them.
     writes: VecDeque<(SessionId, Xid, u64)>,
-    /// Invariant: the sum of those costs.
+    /// Invariant: the sum of the costs in `writes`.
     cost: u64,
 }
 
@@ -50,12 +54,13 @@ impl Window {
     }
 }
 
-/// Connections wait in separate queues for different resources, so that one resource does not block another.
+/// A scheduler queue. Each class of request has its own, so that waiting for one resource does not block requests that
+/// need another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lane {
     CheapWrite,
     ExpensiveWrite,
-    /// Every other expensive request. It may need a slot for a large read.
+    /// Any expensive request that is not a write. It may need the slot for a large read.
     ExpensiveRead,
     CheapRead,
 }
@@ -67,23 +72,24 @@ const LANES: [Lane; 4] = [
     Lane::CheapRead,
 ];
 
-/// The deferred requests of one connection.
+/// The requests of one connection that wait for the fair scheduler, and the connection's scheduling state.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
-    /// Oldest first. They are older than the frames in the connection's backlog.
+    /// The deferred requests, oldest first. All are older than the frames in the connection's backlog.
     pub(super) frames: VecDeque<ClientFrame>,
-    /// The virtual time at which its last scheduled request finishes.
+    /// The virtual finish time (fair queueing) of the connection's most recently scheduled request.
     finish: u64,
-    /// The lane in which it waits. Invariant: if `None` and there are frames, the connection is not ready for the first.
+    /// The lane in which the connection is scheduled. Invariant: if this is `None` and `frames` is not empty, the
+    /// connection is not ready to execute its first frame.
     lane: Option<Lane>,
 }
 
-/// The scheduler of all connections.
+/// A fair-queueing scheduler for the deferred requests of all connections.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    /// For each lane, the waiting connections by finish time.
+    /// The scheduled connections of each lane, ordered by virtual finish time.
     lanes: [BTreeSet<(u64, ConnId)>; LANES.len()],
-    /// The latest finish time of an executed request.
+    /// The highest virtual finish time of any request dequeued so far.
     virtual_time: u64,
     window: Window,
 }
@@ -99,7 +105,7 @@ impl Scheduler {
         }
     }
 
-    /// Removes a connection from its lane.
+    /// Removes a connection from its scheduler lane, if it is in one.
     pub(super) fn unschedule(&mut self, id: ConnId, deferred: &mut Deferred) {
         if let Some(lane) = deferred.lane.take() {
             self.lane(lane).remove(&(deferred.finish, id));
@@ -146,7 +152,8 @@ impl Conn {
         (lane, cost)
     }
 
-    /// Whether a deferred request may be executed. An expensive read behind a write would run when that is applied.
+    /// Whether the connection may execute a deferred request of this lane. An expensive read must wait for an empty
+    /// queue: behind a write, it would run unscheduled as soon as that write is applied.
     fn is_ready_for(&self, lane: Lane) -> bool {
         self.suspended.is_none()
             && self.behind_read.is_none()
@@ -156,7 +163,7 @@ impl Conn {
 }
 
 impl Clients {
-    /// Returns a frame if it is to be executed now. Otherwise [`Clients::next_deferred`] will return it.
+    /// Returns the frame if it may be executed now. Otherwise queues it for [`Clients::next_deferred`].
     pub(crate) fn defer(
         &mut self,
         db: &Database,
@@ -181,7 +188,7 @@ impl Clients {
         None
     }
 
-    /// Puts a connection into a lane, if it is ready for its first deferred request.
+    /// Puts a connection into a scheduler lane, if it is ready to execute its first deferred request.
     pub(super) fn schedule(&mut self, db: &Database, id: ConnId) {
         let Some(conn) = self
             .conns
@@ -202,7 +209,7 @@ impl Clients {
         }
     }
 
-    /// The connection whose turn it is, among the lanes whose resource is free.
+    /// Returns the earliest virtual finish time and its connection, among the lanes whose resource is available.
     fn next_in_line(&self) -> Option<(u64, ConnId)> {
         let window = &self.scheduler.window;
         let open = LANES
@@ -219,12 +226,12 @@ impl Clients {
             .copied()
     }
 
-    /// Whether [`Clients::next_deferred`] has work.
+    /// Whether a deferred request is scheduled in a lane that can run now.
     pub(crate) fn has_deferred(&self) -> bool {
         self.next_in_line().is_some()
     }
 
-    /// Takes the next deferred request with its cost. [`Clients::executed`] must follow.
+    /// Dequeues the next deferred request, with its cost. The caller must call [`Clients::executed`] afterwards.
     pub(crate) fn next_deferred(&mut self, db: &Database) -> Option<(ConnId, ClientFrame, u64)> {
         loop {
             let (finish, id) = self.next_in_line()?;
@@ -241,7 +248,7 @@ impl Clients {
             let Some(frame) = conn.deferred.frames.front() else {
                 continue;
             };
-            // The tree may have changed since it was scheduled.
+            // Estimate the cost again: the tree may have changed since the request was scheduled.
             let (now_in, cost) = conn.classify(db, &self.settings, frame);
             if lane != Some(now_in) || !conn.is_ready_for(now_in) {
                 self.schedule(db, id);
@@ -256,7 +263,7 @@ impl Clients {
         }
     }
 
-    /// Hands an expensive listing to the shell, or returns the frame to be executed in this turn.
+    /// Starts an expensive listing outside the core's lock. Returns any other frame for the caller to execute now.
     pub(crate) fn offload(
         &mut self,
         db: &Database,
@@ -276,12 +283,12 @@ impl Clients {
         Some(frame)
     }
 
-    /// A deferred request was executed, so the next one of its connection may be scheduled.
+    /// Schedules a connection's next deferred request, after the previous one has been executed.
     pub(crate) fn executed(&mut self, db: &Database, id: ConnId) {
         self.schedule(db, id);
     }
 
-    /// Enters a write into the window.
+    /// Adds a submitted write to the write window. A sync does not count.
     pub(crate) fn submitted(&mut self, db: &Database, submission: &Submission) {
         let estimator = Estimator {
             db,
@@ -304,10 +311,10 @@ impl Clients {
         window.cost += cost;
     }
 
-    /// Removes an applied write from the window, with any before it that the leader has dropped.
+    /// Removes an applied write from the write window, along with any earlier writes that the leader has dropped.
     pub(super) fn leave_window(&mut self, header: &TxnHeader) {
         let window = &mut self.scheduler.window;
-        // Session transactions without a request have the xid 0.
+        // Xid 0 marks a transaction that no client request caused, such as a session expiry.
         let is_asked_here = header.xid != Xid(0) && self.by_session.contains_key(&header.session);
         let mut candidates = window
             .writes
@@ -324,7 +331,7 @@ impl Clients {
         }
     }
 
-    /// Empties the window, whose leader is gone.
+    /// Empties the write window after the leader is lost.
     pub(crate) fn reset_window(&mut self) {
         self.scheduler.window = Window::default();
     }

@@ -1,12 +1,59 @@
-//! Suspended connections: how a connection outlives its leader.
+//! Suspended connections: client connections that stay open through a leader change.
 //!
-//! When a role ends, requests wait in the backlog, and pings are answered while the lease lasts (`lease.rs`). Writes in
-//! flight stay in the queue. The next leader's history answers those that were committed (`Clients::applied`). The rest
-//! can never commit, and are resubmitted once ([`Clients::resume`]). A connection closes if the outcome of a write is
-//! unknown, or if its session may have moved (`session/moves.rs`).
+//! Apache ZooKeeper closes every client connection when a server loses its leader. All clients reconnect at once, and
+//! each write in flight fails with `ConnectionLoss`, which does not tell whether it was executed. Quorate suspends the
+//! connections instead and resumes them under the next leader, so that a client usually sees only a delay. Closing is
+//! always safe, so it is the fallback whenever resuming cannot be proven safe.
 //!
-//! Resumed sessions are not revalidated: REVALIDATE would take a session from the server that its client has moved to.
-//! The first write makes this server the owner, or fails because another one is.
+//! # Suspending
+//!
+//! When a server's role ends, [`Clients::suspend`] gives each connection a deadline: `quorate.hold.timeMaxMs`, or half
+//! of the session timeout if that is less. Until then:
+//!
+//! - Writes in flight stay in the connection's queue, with their original bodies and identities.
+//! - New requests, including reads, wait in the backlog (`backlog.rs`). A connection closes if its request takes the
+//!   backlogs over their shared limit.
+//! - Pings are answered while the session lease lasts (`lease.rs`). Without a leader it cannot be renewed.
+//! - Watches stay registered.
+//!
+//! # Resuming
+//!
+//! Once the next leader is established, the server applies the history that it has missed. That fires the watches and
+//! answers the writes in flight that were committed ([`Clients::applied`]). [`Clients::resume`] then needs two
+//! guarantees, which `local/resuming.rs` derives:
+//!
+//! 1. **The outcome of each write in flight is known.** Once a later epoch is established, a write of an earlier epoch
+//!    is either in the history or can never commit. So the writes that are still queued can be resubmitted. This does
+//!    not hold if the server rejoins the same epoch, whose leader may still commit them. In that case, only connections
+//!    without a write in flight or a queued closeSession resume.
+//! 2. **The client has not moved to another server.** Otherwise a delayed write could execute after the client has
+//!    reconnected elsewhere and seen that it did not. The evidence is a move table that covers the epoch in which this
+//!    server last served (`session/moves.rs`), or a seal of that epoch. A leader seals its epoch when it stops on
+//!    purpose, and the seal counts only in the epoch that directly follows. Within one epoch none is needed, because
+//!    the leader still knows the owner of each session.
+//!
+//! If the session still exists, the connection resubmits its unanswered writes and syncs, and then handles its backlog.
+//! A connection that was suspended during its session handshake repeats the createSession or the revalidation.
+//!
+//! An established session is not revalidated: REVALIDATE would take it from the server that its client may have just
+//! moved to. Instead, the first write makes this server the session's owner, or fails with `SessionMoved` and closes
+//! the connection.
+//!
+//! # Invariants
+//!
+//! - A write is executed at most once: it is resubmitted only if its earlier submission can never commit.
+//! - Replies stay in request order. A suspended connection closes if the history has a write of its session that is not
+//!   at the head of its queue.
+//! - A connection does not resume if a later reconnect of its session is known.
+//! - No watch event is skipped. If the state is replaced, for example by a snapshot, the individual transactions are
+//!   unknown, and all connections close ([`Clients::state_replaced`]).
+//!
+//! # Not covered
+//!
+//! Local sessions end with the role, as in Apache, and their connections close. New connections are refused while there
+//! is no leader, except in read-only mode. With `quorate.hold.timeMaxMs=0`, nothing is suspended.
+//!
+//! See "Suspended connections" in `docs/safety.md` for the safety argument.
 
 use std::collections::VecDeque;
 
@@ -23,7 +70,8 @@ use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::status::{HoldEnd, PeerEvent};
 use crate::time::Mono;
 
-/// The requests of a connection that continues: first the writes to resubmit, then its backlog.
+/// The requests of a connection that is no longer blocked. The caller resubmits `submissions` first, then handles
+/// `frames`.
 #[derive(Debug)]
 pub(crate) struct Released {
     pub(crate) conn: ConnId,
@@ -32,7 +80,7 @@ pub(crate) struct Released {
 }
 
 impl Released {
-    /// Nothing was under way.
+    /// Releases only backlog frames, with no writes to resubmit.
     pub(super) fn frames(conn: ConnId, frames: VecDeque<ClientFrame>) -> Self {
         Self {
             conn,
@@ -42,17 +90,18 @@ impl Released {
     }
 }
 
-/// How a connection without a session goes on.
+/// The handshake step to repeat with the next leader, for a connection that was suspended before its session was
+/// established.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resume {
-    /// Its session was on the way to be created.
+    /// Submit the createSession again.
     Create,
-    /// The leader was asked whether it knows the session.
+    /// Ask the leader again to revalidate the existing session.
     Revalidate,
 }
 
 impl Conn {
-    /// True if a write is in flight and its outcome is unknown.
+    /// Whether a write, createSession or closeSession of this connection is in flight.
     fn writes_under_way(&self) -> bool {
         self.queue.iter().any(|waiting| {
             matches!(
@@ -62,8 +111,8 @@ impl Conn {
         })
     }
 
-    /// Whether the end of the session was asked for in the meantime: the leader does it for whoever
-    /// asks.
+    /// Whether a closeSession is deferred or in the backlog. The leader executes a closeSession without checking which
+    /// server owns the session.
     fn holds_close(&self) -> bool {
         self.deferred
             .frames
@@ -80,7 +129,7 @@ impl Conn {
             })
     }
 
-    /// Resubmits the writes that were not committed, then the requests queued during the election.
+    /// Collects the unanswered writes and syncs for resubmission, and the requests that arrived during the suspension.
     fn resume(&mut self, id: ConnId, held: &mut Totals, out: &mut Outputs) -> Released {
         let submissions: VecDeque<Submission> = self
             .queue
@@ -102,12 +151,13 @@ impl Conn {
     }
 }
 
-/// What is proven for all suspended connections when the next leader is established.
+/// The guarantees that hold for all suspended connections when the next leader is established.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ResumeGuarantees {
-    /// Each write in flight is in the history, or can never commit.
+    /// Every write in flight is either in the applied history, or can never commit.
     pub(crate) writes_resolved: bool,
-    /// Each connection whose session has moved is marked, or the leader refuses its writes.
+    /// Every connection whose session has moved to another server is marked as `moved`, or the leader will refuse its
+    /// writes.
     pub(crate) moves_known: bool,
 }
 
@@ -122,7 +172,8 @@ fn is_ping(frame: &ClientFrame) -> bool {
 }
 
 impl Clients {
-    /// The role ended: connections stay, but for those of the sessions that end with it.
+    /// Suspends all connections when this server's role ends. Closes those whose session has moved or for which `ends`
+    /// returns true, and all of them if suspension is disabled.
     pub(crate) fn suspend(
         &mut self,
         ends: impl Fn(SessionId) -> bool,
@@ -147,7 +198,7 @@ impl Clients {
             let half = u64::try_from(conn.timeout_ms).unwrap_or(0) / 2;
             let until = now.plus(self.hold.time_max_ms.min(half));
             conn.suspended.get_or_insert(until);
-            // What was said to the last leader it does not answer any more.
+            // Syncs that the previous leader has answered must be repeated with the next leader.
             for waiting in &mut conn.queue {
                 if let Waiting::Sync { done, .. } = waiting {
                     *done = false;
@@ -157,7 +208,7 @@ impl Clients {
         self.find_deadline();
     }
 
-    /// Marks the connection of a session as stale if `id` is a later reconnect than its own.
+    /// Marks a session's connection as `moved`, if the reconnect `id` is later than the one that opened the connection.
     pub(crate) fn session_moved(&mut self, session: SessionId, id: MoveId) {
         let conn = self.by_session.get(&session);
         if let Some(conn) = conn.and_then(|conn| self.conns.get_mut(conn)) {
@@ -165,20 +216,20 @@ impl Clients {
         }
     }
 
-    /// The leader has made a connection the owner of its session, by the move `move_id`.
+    /// Records that the leader has revalidated a connection's session, and has assigned `move_id` to the reconnect.
     pub(crate) fn revalidated(&mut self, id: ConnId, move_id: Option<MoveId>) {
         if let Some(conn) = self.conns.get_mut(&id) {
             (conn.move_id, conn.moved) = (move_id, false);
         }
     }
 
-    /// Discards the lease renewal in flight, whose leader is gone.
+    /// Discards the lease renewal in flight after the leader is lost.
     pub(crate) fn abort_renewal(&mut self) {
         self.renewals.abort();
     }
 
-    /// Reads are served without a leader: held clients that asked for that come back for it. Those with
-    /// ephemeral nodes would not be let in, and wait on.
+    /// Closes the suspended connections whose clients accept read-only mode, so that they reconnect and can read.
+    /// Sessions with ephemeral nodes stay suspended, because read-only mode would not admit them.
     pub(crate) fn close_those_content_to_read(&mut self, db: &Database, out: &mut Outputs) {
         let why = "this server is in read-only mode, and the client can reconnect to read";
         let may_read = |conn: &Conn| db.ephemerals_of(conn.session).next().is_none();
@@ -189,7 +240,7 @@ impl Clients {
         );
     }
 
-    /// A leader is found: connections that began without one end.
+    /// Closes the connections that were opened in read-only mode, when that mode ends. Suspended connections stay.
     pub(crate) fn close_visitors(&mut self, out: &mut Outputs) {
         let why = "this server has found a leader, so read-only mode ended";
         self.close_where(|conn| conn.suspended.is_none(), why, out);
@@ -201,7 +252,7 @@ impl Clients {
         }
     }
 
-    /// The connections that are so: collected, because what is done with them changes the table.
+    /// Collects the ids of the matching connections, so that the caller can modify `conns` while iterating.
     fn ids_where(&self, which: impl Fn(ConnId, &Conn) -> bool) -> Vec<ConnId> {
         let found = self.conns.iter().filter(|(id, conn)| which(**id, conn));
         found.map(|(id, _)| *id).collect()
@@ -211,23 +262,23 @@ impl Clients {
         self.hold_until = self.conns.values().filter_map(|c| c.suspended).min();
     }
 
-    /// Whether connections are held at all.
+    /// Whether connection suspension is enabled (`quorate.hold.timeMaxMs` is not 0).
     pub(crate) fn can_hold(&self) -> bool {
         self.hold.time_max_ms != 0
     }
 
-    /// Whether a write is under way that a held connection waits for.
+    /// Whether any suspended connection has a write in flight.
     pub(crate) fn waits_for_writes(&self) -> bool {
         let mut held = self.conns.values().filter(|conn| conn.suspended.is_some());
         held.any(Conn::writes_under_way)
     }
 
-    /// When the first suspended connection closes.
+    /// Returns the earliest time at which a suspended connection times out.
     pub(crate) fn hold_deadline(&self) -> Option<Mono> {
         self.hold_until
     }
 
-    /// Closes the connections that were suspended for too long.
+    /// Closes the suspended connections whose deadline has passed.
     pub(crate) fn close_overdue(&mut self, now: Mono, out: &mut Outputs) {
         if self.hold_until.is_none_or(|at| at > now) {
             return;
@@ -238,18 +289,18 @@ impl Clients {
         self.find_deadline();
     }
 
-    /// Closes a suspended connection.
+    /// Closes a connection that cannot resume or has exceeded a backlog limit, and reports the reason as an event.
     pub(super) fn end_hold(&mut self, id: ConnId, why: HoldEnd, out: &mut Outputs) {
         out.push(Output::Event(PeerEvent::HoldEnded { why }));
         self.close(id, why.reason(), out);
     }
 
-    /// Whether frames of this connection have to wait for a leader.
+    /// Whether the connection is suspended, that is, waiting for a leader.
     pub(crate) fn is_suspended(&self, id: ConnId) -> bool {
         self.conns.get(&id).is_some_and(|c| c.suspended.is_some())
     }
 
-    /// A frame of a suspended connection.
+    /// Adds a frame of a suspended connection to its backlog. Pings are answered instead, subject to the session lease.
     pub(crate) fn keep(
         &mut self,
         db: &Database,
@@ -274,15 +325,15 @@ impl Clients {
         }
     }
 
-    /// Takes frames back that were released too early.
+    /// Returns released frames to the front of a connection's backlog, if the role ended before they were handled.
     pub(crate) fn put_back(&mut self, id: ConnId, frames: VecDeque<ClientFrame>) {
         if let Some(conn) = self.conns.get_mut(&id) {
             self.held.put_back(&mut conn.held, frames);
         }
     }
 
-    /// A leader serves: gives the connections that have no session yet, in their order, and what the
-    /// others go on with. Where it cannot be known what became of something, the connection closes.
+    /// Resumes the suspended connections under a newly established leader, and closes those for which that is unsafe.
+    /// Returns the connections that must repeat their session handshake, and the released requests of the others.
     pub(crate) fn resume(
         &mut self,
         db: &Database,
@@ -328,14 +379,14 @@ impl Clients {
                 }
             }
         }
-        // They are taken from the end.
+        // The caller pops from the end, so reverse the list to keep the connections in order.
         released.reverse();
         (unsettled, released)
     }
 
-    /// The whole state was replaced: nobody can tell what came of the writes under way, which events
-    /// the watches missed, nor which clients did something elsewhere. With `goes_back` it is older than
-    /// what was served. Nobody is served meanwhile, so all connections are held ones.
+    /// Closes all connections after the database was replaced, for example by a snapshot: the outcomes of their writes
+    /// and the watch events that they missed are unknown. The server is not serving, so all of them are suspended.
+    /// `is_older` means that the new state is older than the one that clients have seen.
     pub(crate) fn state_replaced(&mut self, goes_back: bool, out: &mut Outputs) {
         if goes_back || !self.bugs.guesses_after_snapshot() {
             for id in self.conns.keys().copied().collect::<Vec<_>>() {
@@ -344,8 +395,8 @@ impl Clients {
         }
     }
 
-    /// Handles a transaction of the session that its connection does not wait for. If the connection is suspended, its
-    /// client has written through another one, or its replies would be out of order.
+    /// Closes a suspended connection after an unexpected transaction of its session was applied. Either the client has
+    /// written through another connection, or the replies would be out of order.
     pub(super) fn close_if_suspended(&mut self, id: ConnId, out: &mut Outputs) {
         if self.is_suspended(id) {
             self.end_hold(id, HoldEnd::Unknowable, out);
@@ -353,7 +404,8 @@ impl Clients {
     }
 }
 
-/// What has to be asked again of something that waits.
+/// Rebuilds the submission for a queued request that must be sent to the next leader: a write, closeSession or
+/// unanswered sync.
 fn again(id: ConnId, conn: &Conn, waiting: &Waiting) -> Option<Submission> {
     let identities = if let Waiting::Write { kept, .. } = waiting {
         &kept.identities

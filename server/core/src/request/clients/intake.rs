@@ -1,4 +1,5 @@
-//! What becomes of a frame: an answer at once, a place in the queue, a request to the leader.
+//! Admits incoming client frames: handles authentication and early rejections, queues each request for its reply, and
+//! builds the submission for requests that need the leader.
 
 use std::sync::Arc;
 
@@ -20,20 +21,20 @@ use crate::request::auth::{self, eager};
 use crate::sasl::{Judged, Step};
 use crate::status::{Oversized, PeerEvent};
 
-/// The xid of every answer to a ping.
+/// The reserved xid of all ping replies.
 pub(super) const PING_XID: Xid = Xid(-2);
 
-/// zxid of answers that no state is behind.
+/// The zxid in replies that do not depend on the database, such as authentication results.
 const NO_ZXID: i64 = 0;
 
-/// zxid of the answer to an operation that does not exist.
+/// The zxid in the error reply to an unknown opcode.
 const UNKNOWN_ZXID: i64 = -1;
 
 const TOO_MANY_IDENTITIES: &str = "it has too many identities, or too long ones";
 
 impl Clients {
-    /// Gives a frame back if it is to be handled now; else it is kept until the session is settled or its lease
-    /// is renewed, or comes after the last one that counts.
+    /// Returns the frame if it may be handled now. Adds it to the backlog during the session handshake or while replies
+    /// wait for a lease renewal, and discards it if the connection is closing.
     pub(crate) fn hold(
         &mut self,
         id: ConnId,
@@ -51,7 +52,7 @@ impl Clients {
         (!conn.closing).then_some(frame)
     }
 
-    /// Answers a frame with an error, in its turn; a session that moved costs the connection.
+    /// Queues an error reply behind the earlier requests. `SessionMoved` closes the connection instead of replying.
     pub(crate) fn refuse(
         &mut self,
         db: &Database,
@@ -68,7 +69,7 @@ impl Clients {
         self.drain(db, id, out);
     }
 
-    /// Tells of a client that names the ensemble which it wants.
+    /// Emits an event if the frame is an auth packet of the `ensemble` scheme, with the result of the name check.
     fn note_ensemble_name(&self, frame: &ClientFrame, out: &mut Outputs) {
         if let ClientFrame::Request {
             request: Request::Auth { scheme, auth },
@@ -82,7 +83,7 @@ impl Clients {
         }
     }
 
-    /// Closes a session that has no transaction to wait for, in its turn.
+    /// Queues the closeSession of a local session. It needs no transaction, and is answered after the earlier requests.
     pub(crate) fn close_local(&mut self, db: &Database, id: ConnId, xid: Xid, out: &mut Outputs) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.closing = true;
@@ -92,7 +93,8 @@ impl Clients {
         self.drain(db, id, out);
     }
 
-    /// A frame that [`Clients::hold`] gave back: answered at once, queued, or to be submitted.
+    /// Queues a request that is ready to execute, and answers it at once if possible. Returns a submission if the
+    /// request needs the leader.
     pub(crate) fn frame(
         &mut self,
         db: &Database,
@@ -115,7 +117,7 @@ impl Clients {
         let mut login = None;
         let mut admitted = admit(&self.settings, self.limits, conn, frame, &mut login);
         let mut oversized = None;
-        // An Apache leader would propose it.
+        // Reject an oversized write before forwarding it, because an Apache leader would propose it.
         if is_oversized && matches!(admitted.0, Waiting::Write { .. }) {
             let code = ErrorCode::BadArguments;
             admitted = (Waiting::Error { xid, code }, None);
@@ -162,7 +164,8 @@ impl Clients {
     }
 }
 
-/// Gives a frame its place, and what the leader has to see of it.
+/// Converts a frame to its queue entry and, if it needs the leader, its submission. Sets `login` if the frame completes
+/// an authentication attempt.
 fn admit(
     settings: &AuthSettings,
     limits: ClientLimits,
@@ -219,7 +222,7 @@ fn admit(
             let why = "it did not log in with a required scheme (enforce.auth.schemes)";
             (last(xid, NO_ZXID, code, why), None)
         }
-        // For ordinary clients the operation does not exist, as in Apache.
+        // Only the superuser may restore. Other clients get the unknown-opcode error, as they would from Apache.
         ClientFrame::Request {
             request: Request::Restore(_),
             ..
@@ -265,7 +268,8 @@ fn last(xid: Xid, zxid: i64, code: ErrorCode, why: &'static str) -> Waiting {
     Waiting::Last { frame, why }
 }
 
-/// Some take their place among the writes even so, as in Apache.
+/// Admits a request that failed to decode. As in Apache, most malformed multis and writes with a null path fail as
+/// transactions; the others get an error reply without a transaction.
 fn undecodable(conn: &Conn, xid: Xid, op: OpCode, body: Bytes) -> (Waiting, Option<Submitted>) {
     if op == OpCode::Multi && has_null_acl(&body) {
         let code = ErrorCode::MarshallingError;
@@ -280,13 +284,13 @@ fn undecodable(conn: &Conn, xid: Xid, op: OpCode, body: Bytes) -> (Waiting, Opti
     (Waiting::Error { xid, code }, None)
 }
 
-/// Whether this is a multi of which nothing before a null ACL is wrong; it takes no zxid.
+/// Whether the first decoding error in a multi is a null ACL. Such a multi fails without consuming a zxid.
 fn has_null_acl(body: &Bytes) -> bool {
     Request::decode(OpCode::Multi, body.clone(), body.len()).is_err_and(|why| why == NULL_ACL)
 }
 
-/// Whether this is a create or delete to which nothing is wrong but that its path is null: Apache
-/// finds out only when the write has its zxid.
+/// Whether the request is a create or delete whose only defect is a null path. Apache detects that only after assigning
+/// a zxid.
 fn has_null_path(op: OpCode, body: &[u8]) -> bool {
     let is_of_a_child = matches!(
         op,
@@ -353,7 +357,7 @@ fn auth_packet(conn: &mut Conn, xid: Xid, proven: Result<Vec<Id>, auth::Refused>
     }
 }
 
-/// What DIGEST-MD5 makes of a token; `None`: SASL is not configured.
+/// Passes a SASL token to the connection's DIGEST-MD5 exchange. Returns `None` if SASL is not configured.
 fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<Judged> {
     let exchange = conn.sasl.as_mut()?;
     let users = settings.credentials.sasl_users.as_ref()?;

@@ -1,7 +1,8 @@
-//! Listings that take too long for a turn. The shell runs them outside of the lock, on a snapshot of the tree.
+//! Large reads: listings that are too slow to run under the core's lock. The IO shell runs them on a snapshot of the
+//! tree.
 //!
-//! The read takes effect when the snapshot is taken, and its watch is set then. Until the reply is back, later frames to
-//! its connection wait behind it, and so do the connection's later requests.
+//! The read takes effect when the snapshot is taken, and its watch is set at that moment. Until the reply is ready, the
+//! connection's later requests and outgoing frames wait behind it.
 
 use bytes::Bytes;
 use zk_wire::client::response::encode_error;
@@ -18,13 +19,13 @@ use crate::request::read::{Asker, ephemerals, read, readable};
 use crate::status::{Oversized, PeerEvent};
 use crate::watch::{Mode, Registry};
 
-/// Large reads in progress at once. Each keeps a snapshot and a reply in memory, and occupies a core.
+/// Maximum number of concurrent large reads. Each keeps a snapshot and a reply in memory, and occupies a CPU core.
 pub(super) const IN_PROGRESS_MAX: usize = 1;
 
-/// Bytes of a reply beside its names: the header, their count and a stat.
+/// Size of a listing reply without its names: the header, the name count and a `Stat`.
 const REPLY_FRAME_BYTES: usize = 88;
 
-/// Whether a request is a listing, whose work has no bound in the size of one node.
+/// Whether a request is a listing, whose cost is not limited by the size of a single node.
 fn is_listing(request: &Request) -> bool {
     matches!(
         request,
@@ -36,7 +37,7 @@ fn is_listing(request: &Request) -> bool {
 }
 
 impl LargeRead {
-    /// Executes the read.
+    /// Executes the read on its snapshot and encodes the reply. Call this outside the core's lock.
     #[must_use]
     pub fn run(self) -> Box<LargeReply> {
         let mut traffic = Vec::new();
@@ -88,7 +89,8 @@ impl LargeRead {
         }
     }
 
-    /// Encodes a reply of `names`, if their lengths `lens` are within the limit. Also returns the sum of the lengths.
+    /// Encodes a reply that lists `names`, and returns it with the total length of the names. Uses their lengths `lens`
+    /// to reject an oversized reply before building it.
     fn list(
         &self,
         lens: impl Iterator<Item = usize>,
@@ -111,7 +113,8 @@ impl LargeRead {
 }
 
 impl Clients {
-    /// Hands an expensive request to the shell if it is a listing. Otherwise returns it.
+    /// Starts a listing as a large read outside the core's lock. Returns the request instead if it is not a listing, or
+    /// its watch exceeds the limit.
     pub(super) fn start_large_read(
         &mut self,
         db: &Database,
@@ -145,7 +148,7 @@ impl Clients {
         None
     }
 
-    /// Sends the reply to a large read, and the frames that waited behind it.
+    /// Sends the reply to a large read, then the frames that were queued behind it.
     pub(crate) fn finish_large_read(
         &mut self,
         db: &Database,

@@ -1,18 +1,20 @@
 //! Session leases: a server sends to a client only while the session cannot expire before the client's read timeout.
 //!
-//! With a session timeout T, a client library reports a disconnect after 2T/3 of silence, and its locks count as held
-//! until then. Every frame restarts that timer. Suppose that this server sends a touch at time S, and the leader confirms
-//! with a quorum that it still leads. Then neither that leader nor a later one expires the session before S + T:
+//! With a session timeout T, a client library reports a disconnect after 2T/3 of silence, and the application assumes
+//! that it holds its locks until then. Every frame restarts that timer. Suppose that this server sends a touch at time
+//! S, and the leader confirms with a quorum that it still leads. Then neither that leader nor a later one expires the
+//! session before S + T:
 //!
 //! ```text
 //! S        S + T/5                        S + 13T/15    S + T
 //! |-- send --|------- read timeout 2T/3 -------|-- margin --| earliest expiry
 //! ```
 //!
-//! The margin covers the delay to the client and clock drift. The bound does not depend on when a failure is detected.
+//! The margin covers network delay and clock drift. The guarantee does not depend on when a failure is detected.
 //!
-//! Without a lease, frames are withheld in order until a renewal, and later requests wait in the backlog. A session
-//! without ephemeral nodes holds no lock, so only its pings need a lease. Local sessions have none.
+//! If too little of the lease is left, outgoing frames are withheld in order until a renewal, and later requests wait
+//! in the backlog. A session without ephemeral nodes holds no lock, so only its ping replies need a lease. Local
+//! sessions have no lease.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -26,31 +28,36 @@ use crate::io::{ConnId, Output, Outputs};
 use crate::status::HoldEnd;
 use crate::time::Mono;
 
-// These are twentieths of the session timeout.
 
-/// A frame may be sent while this much of the lease is left: the read timeout and the margin.
+/// The remaining lease required to send a frame, in twentieths of the session timeout. Covers the client's read timeout
+/// and a margin.
 const RESERVE: u64 = 16;
 
-/// A request triggers a renewal when less is left, so that a busy client never waits for one.
+/// A request triggers a renewal if less lease remains than this, in twentieths of the session timeout. Renewing early
+/// keeps a busy client from waiting.
 const RENEW_BELOW: u64 = 18;
 
-/// The shortest renewal. It opens a short window for a notification to an idle client, and postpones the expiry of a
-/// dead one as little as possible.
+/// The shortest lease renewal, in twentieths of the session timeout. Just long enough to send a notification to an idle
+/// client, so that the expiry of a dead client is postponed as little as possible.
 const RENEWAL_MIN: u64 = 17;
 
-/// A client that has been silent for longer has missed its ping, which is due after T/3. Its lease is not renewed.
+/// The longest client silence after which a lease is still renewed, in twentieths of the session timeout. Pings are due
+/// after a third of the timeout, so a longer silence means a missed ping.
 const SILENCE_MAX: u64 = 8;
 
-/// Allowance for clock drift when a lease proves that its session is still alive.
+/// Allowance for clock drift when an unexpired lease serves as proof that its session is alive, in twentieths of the
+/// session timeout.
 const DRIFT: u64 = 4;
 
-/// Renewals that only pings or busy clients need are batched for this long, ms, or for a fortieth of the timeout.
+/// Maximum batching delay for lease renewals that are not urgent (for pings, or ahead of need). Also capped at 1/40 of
+/// the session timeout.
 const BATCH_MAX_MS: u64 = 100;
 
-/// A batch of this size leaves at once: waiting pings count against the shell's limit of requests in progress.
+/// A renewal batch of this size is sent without delay, because unanswered pings count against the server's limit of
+/// requests in progress.
 const BATCH_FULL: usize = 64;
 
-/// Memory of a withheld frame beside its bytes.
+/// Memory overhead of a withheld frame, in bytes.
 const FRAME_OVERHEAD: u64 = 64;
 
 fn whole(timeout_ms: i32) -> u64 {
@@ -65,7 +72,7 @@ fn weight(frame: &Bytes) -> u64 {
     frame.len() as u64 + FRAME_OVERHEAD
 }
 
-/// The kind of a frame to a client.
+/// The kind of an outgoing frame, which determines how the session lease applies to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FrameKind {
     Reply,
@@ -73,20 +80,21 @@ pub(super) enum FrameKind {
     Notification,
 }
 
-/// The lease of one connection.
+/// The session lease of one connection, and the outgoing frames that wait for its renewal.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// Invariant: once the session is settled, no leader expires it before this time. Only a confirmed renewal raises it.
+    /// Invariant: once the session is established, no leader expires it before this time. Only a confirmed renewal
+    /// extends it.
     valid_until: Mono,
-    /// When the client was last heard, or was waiting for this server.
+    /// The last time at which the client sent a frame, or was waiting for a reply from this server.
     heard_at: Mono,
-    /// Frames that wait for a renewal, oldest first. While there are any, no other frame is sent.
+    /// Outgoing frames that wait for a lease renewal, oldest first. Later frames queue behind them.
     withheld: VecDeque<Bytes>,
 }
 
 impl Lease {
-    /// The lease of a session that is created or revalidated now. The leader touches it later than now, and confirms
-    /// its leadership before the session is settled.
+    /// Creates the lease for a session whose creation or revalidation starts at `now`. This is safe because the leader
+    /// touches the session after `now`, and confirms its leadership before the handshake completes.
     pub(super) fn new(now: Mono, timeout_ms: i32) -> Self {
         Self {
             valid_until: now.plus(whole(timeout_ms)),
@@ -95,7 +103,7 @@ impl Lease {
         }
     }
 
-    /// Adjusts a new lease to a timeout that is `by_ms` shorter.
+    /// Shortens a new lease after the session timeout was reduced by `by_ms`.
     pub(super) fn shorten(&mut self, by_ms: u64) {
         self.valid_until = Mono::from_ms(self.valid_until.as_ms().saturating_sub(by_ms));
     }
@@ -108,15 +116,17 @@ impl Lease {
         !self.withheld.is_empty()
     }
 
-    /// True if a request at `now` needs neither a renewal nor to be noted.
+    /// Whether a request at `now` can skip the lease bookkeeping: no renewal is needed, and the client's activity was
+    /// recorded recently.
     pub(super) fn is_fresh(&self, timeout_ms: i32, now: Mono) -> bool {
         !self.is_withholding()
             && self.has_left(RENEW_BELOW, timeout_ms, now)
             && now <= self.heard_at.plus(twentieths(1, timeout_ms))
     }
 
-    /// The timeout for a touch at `now`, so that the session lives for T after its client was heard. `None` if the client
-    /// has been silent for too long.
+    /// Returns the timeout to send in a touch at `now`, so that the session expires one session timeout after the
+    /// client's last activity (but not sooner than `RENEWAL_MIN` allows). `None` if the client has been silent for too
+    /// long.
     fn renewal_ms(&self, timeout_ms: i32, now: Mono) -> Option<u64> {
         let silent_ms = now.as_ms().saturating_sub(self.heard_at.as_ms());
         let min_ms = twentieths(RENEWAL_MIN, timeout_ms);
@@ -125,22 +135,23 @@ impl Lease {
     }
 }
 
-/// The renewals of all connections. At most one batch is in flight.
+/// Batches the lease renewals of all connections. At most one batch is in flight.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
     wanted: BTreeSet<ConnId>,
-    /// When the next batch is due; `None` if no renewal is wanted.
+    /// The time at which the next batch is due; `None` if no renewal is requested.
     due: Option<Mono>,
-    /// When the last batch was sent.
+    /// The time at which the last renewal batch was sent.
     sent_at: Option<Mono>,
-    /// The batch in flight, with the `valid_until` that a confirmation gives to each connection.
+    /// The renewal batch in flight: each connection, and its new `valid_until` once the leader confirms.
     in_flight: Option<Vec<(ConnId, Mono)>>,
-    /// Invariant: the sum of the weights of all withheld frames.
+    /// Invariant: the total memory (`weight`) of the withheld frames of all connections.
     withheld_bytes: u64,
 }
 
 impl Renewals {
-    /// Adds a connection to the next batch, which leaves at most `delay_ms` after the last one.
+    /// Adds a connection to the next renewal batch, which becomes due at most `delay_ms` after the previous batch was
+    /// sent.
     fn want(&mut self, id: ConnId, delay_ms: u64, now: Mono) {
         self.wanted.insert(id);
         let delay_ms = if self.wanted.len() < BATCH_FULL {
@@ -152,19 +163,19 @@ impl Renewals {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Takes the withheld frames of a connection.
+    /// Removes and returns the withheld frames of a lease, and updates `withheld_bytes`.
     fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<Bytes> {
         self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
         std::mem::take(&mut lease.withheld)
     }
 
-    /// Forgets a connection that is closed.
+    /// Cancels the renewal request of a closed connection, and drops its withheld frames.
     pub(super) fn forget(&mut self, id: ConnId, lease: &mut Lease) {
         self.wanted.remove(&id);
         self.take_withheld(lease);
     }
 
-    /// Discards the batch in flight, whose leader is gone. Connections ask again when they resume.
+    /// Discards the batch in flight after the leader is lost. Connections request a new renewal when they resume.
     pub(super) fn abort(&mut self) {
         self.in_flight = None;
     }
@@ -175,14 +186,14 @@ fn batch_ms(timeout_ms: i32) -> u64 {
 }
 
 impl Clients {
-    /// Gives the connection of a session that becomes global a lease.
+    /// Starts the lease of a connection whose global session is about to be created or revalidated.
     pub(crate) fn begin_lease(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.lease = Some(Lease::new(self.now, conn.timeout_ms));
         }
     }
 
-    /// Notes that the client of a connection is active, and asks for a renewal if one is due.
+    /// Records client activity on a connection, and requests a lease renewal if one is due.
     pub(crate) fn hears(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
@@ -196,7 +207,7 @@ impl Clients {
         }
     }
 
-    /// Whether a frame may be sent now. If not, a renewal is requested.
+    /// Whether the session lease permits sending a frame now. If not, requests a renewal.
     pub(super) fn may_send(&mut self, db: &Database, id: ConnId, kind: FrameKind) -> bool {
         let Some(conn) = self.conns.get_mut(&id) else {
             return true;
@@ -249,7 +260,7 @@ impl Clients {
         }
     }
 
-    /// Sends the withheld frames of a connection.
+    /// Sends all withheld frames of a connection, without checking its lease.
     pub(super) fn flush(&mut self, id: ConnId, out: &mut Outputs) {
         if let Some(lease) = self.conns.get_mut(&id).and_then(|c| c.lease.as_mut()) {
             let frames = self.renewals.take_withheld(lease).into_iter();
@@ -257,13 +268,14 @@ impl Clients {
         }
     }
 
-    /// When [`Clients::begin_renewal`] has work.
+    /// Returns the time at which the next renewal batch is due; `None` if none is requested or one is in flight.
     pub(crate) fn renewal_deadline(&self) -> Option<Mono> {
         let renewals = &self.renewals;
         renewals.due.filter(|_| renewals.in_flight.is_none())
     }
 
-    /// Starts the next batch if it is due, and returns its touches. [`Clients::end_renewal`] completes it.
+    /// Starts the next renewal batch if it is due, and returns the sessions and timeouts for the leader to touch.
+    /// [`Clients::end_renewal`] completes the batch.
     pub(crate) fn begin_renewal(&mut self) -> Option<Vec<(SessionId, i32)>> {
         let now = self.now;
         self.renewal_deadline().filter(|due| *due <= now)?;
@@ -290,10 +302,12 @@ impl Clients {
         Some(touches)
     }
 
-    /// Extends the leases of the batch in flight, which the leader has confirmed. Returns the requests that waited.
+    /// Extends the leases of the batch in flight, which the leader has confirmed. Returns the requests that are now
+    /// unblocked.
     ///
-    /// Apache's leaders do not say whether a touch came in time. Without `all_alive`, only a lease that is still
-    /// running proves it.
+    /// `all_alive` means that the leader found every session of the batch alive, which an Apache leader does not
+    /// report. Without it, only an unexpired lease proves that the touch arrived in time, and the other connections
+    /// close.
     pub(crate) fn end_renewal(
         &mut self,
         db: &Database,

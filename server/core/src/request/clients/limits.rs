@@ -1,5 +1,7 @@
-//! How much clients may make this server hold. A watch too many is refused aloud, for whoever waits for an event
-//! that nobody will send waits for ever.
+//! Limits on the memory that clients can occupy with watches, notifications and replies.
+//!
+//! A watch over the limit is refused with an error, never dropped silently: its client would wait forever for the
+//! event.
 
 use std::collections::BTreeMap;
 
@@ -14,18 +16,19 @@ use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Mono;
 use crate::watch;
 
-/// Memory of a notification on its way to the shell, beside its bytes.
+/// Memory overhead of a queued watch notification, in addition to its encoded size.
 const NOTIFICATION_BYTES: u64 = 96;
 
-/// The highest cost of the notifications of one transaction, whatever the memory: some million of them.
+/// Maximum total cost of the watch notifications of one transaction, regardless of available memory. Allows a few
+/// million notifications.
 const NOTIFIED_COST_MAX: u64 = 512 << 20;
 
 impl Clients {
-    /// Whether there is room for the watch that a request asks for, if it asks for one.
+    /// Whether the watch that a request would set fits within the memory limit. True if the request sets no watch.
     ///
-    /// Where there is none nothing of the request is done, and the answer is an OPERATIONTIMEOUT: all client
-    /// libraries know it and keep their sessions, and the recipes of some try again after a while. QUOTAEXCEEDED
-    /// says it better, and ends the connection thread of kazoo.
+    /// If it does not fit, the request is not executed and fails with OPERATIONTIMEOUT. All client libraries know that
+    /// code and keep their session, and some recipes retry. QUOTAEXCEEDED would be more accurate, but kills kazoo's
+    /// connection thread.
     pub(super) fn has_room_to_watch(
         &self,
         id: ConnId,
@@ -47,9 +50,11 @@ impl Clients {
         has_room
     }
 
-    /// Takes the watches that a client brings along from another connection, if the request has any, and tells
-    /// what they have missed. False when there is no room for them: the connection has to end then, so that
-    /// the client looks for room at another server.
+    /// Registers the watches of a setWatches request and sends the events that they have missed. Does nothing for other
+    /// requests.
+    ///
+    /// Returns false if the watches exceed the memory limit. The caller must then close the connection, so that the
+    /// client tries another server.
     pub(super) fn takes_along(
         &mut self,
         db: &Database,
@@ -63,7 +68,7 @@ impl Clients {
         let Some(conn) = self.conns.get(&id) else {
             return true;
         };
-        // A request may name one node, with its long ACL, many thousand times.
+        // Cache the READ check per ACL: one request may name a node with a long ACL thousands of times.
         let mut verdicts = BTreeMap::new();
         let missed = watch::catch_up(&mut self.watches, db, id, carried, |node| {
             let permits = || {
@@ -86,8 +91,8 @@ impl Clients {
         true
     }
 
-    /// Whether the transaction that is being applied may cause one more notification of this cost. Their number is the
-    /// product of its changes and the recursive watches above them.
+    /// Charges one watch notification to the transaction that is being applied; false if its budget is exhausted. A
+    /// transaction can cause as many notifications as its changes times the recursive watches above them.
     pub(super) fn may_notify(&mut self, cost: u64, out: &mut Outputs) -> bool {
         let fits = self.notified_cost <= self.limits.replies_bytes.min(NOTIFIED_COST_MAX);
         self.notified_cost += cost + NOTIFICATION_BYTES;
@@ -97,24 +102,26 @@ impl Clients {
         fits
     }
 
-    /// Removes some of the watches that closed connections have left.
+    /// Removes one batch of the watches that closed connections have left behind.
     pub(crate) fn purge_watches(&mut self) {
         self.watches.purge();
     }
 
-    /// Whether [`Clients::purge_watches`] has work.
+    /// Whether closed connections have left watches that are not removed yet.
     pub(crate) fn has_watches_to_purge(&self) -> bool {
         self.watches.has_to_purge()
     }
 
-    /// One input is handled from here on.
+    /// Sets the current time and resets the reply budget before the core handles an input.
     pub(crate) fn begin_turn(&mut self, now: Mono) {
         self.now = now;
         self.turn_bytes = 0;
     }
 
-    /// Whether one more answer of `len` bytes may wait until the shell gets all that one input gave. A commit may
-    /// answer thousands of reads at once, each of them a few bytes that ask for a large node.
+    /// Charges a reply of `len` bytes to the budget of the current input; false if it does not fit. The first reply
+    /// always fits.
+    ///
+    /// Replies are buffered until the input is handled, and one commit can unblock thousands of reads of large nodes.
     pub(super) fn fits_this_turn(&mut self, len: usize, out: &mut Outputs) -> bool {
         let before = self.turn_bytes;
         self.turn_bytes = before.saturating_add(len as u64);

@@ -1,4 +1,4 @@
-//! Outcomes of writes as replies.
+//! Encodes connect responses, and the outcomes of transactions as client replies.
 
 use bytes::Bytes;
 use zk_wire::client::connect::session_password;
@@ -9,7 +9,7 @@ use zk_wire::{Xid, Zxid};
 use super::conn::Conn;
 use crate::db::TxnOutcome;
 
-/// The answer to a connect request whose session is settled.
+/// Encodes the response to a successful connect request.
 pub(super) fn accepted(conn: &Conn, read_only: bool) -> Bytes {
     ConnectResponse {
         timeout_ms: conn.timeout_ms,
@@ -20,13 +20,13 @@ pub(super) fn accepted(conn: &Conn, read_only: bool) -> Bytes {
     .encode()
 }
 
-/// Whether the leader refused for an owner of the session elsewhere.
+/// Whether a write, or an operation of a multi, failed because another server owns the session.
 pub(super) fn says_moved(outcome: &TxnOutcome) -> bool {
     let moved = TxnOutcome::Failed(ErrorCode::SessionMoved.to_wire());
     *outcome == moved || matches!(outcome, TxnOutcome::Multi(all) if all.contains(&moved))
 }
 
-/// The reply to a write.
+/// Encodes the outcome of a write as its reply frame.
 pub(super) fn encode_outcome(xid: Xid, zxid: Zxid, outcome: TxnOutcome) -> Bytes {
     let response = match outcome {
         TxnOutcome::Failed(code) => return encode_error(xid, zxid.to_wire(), code),

@@ -1,4 +1,4 @@
-//! The connection's side of a shared read: whether it may have one, and the answer.
+//! The fast path for reads that change no state, which run concurrently under the shared side of the core's lock.
 
 use zk_wire::Xid;
 use zk_wire::client::response::encode_error;
@@ -16,7 +16,8 @@ use crate::request::read::{Asker, read};
 use crate::time::Mono;
 
 impl Clients {
-    /// Answers a cheap read of one node without a watch, on a connection that waits for nothing.
+    /// Answers a cheap read of one node without a watch, if the connection has no pending requests and a fresh lease.
+    /// Returns `None` if the request must take the exclusive lock.
     pub(crate) fn read_shared<'a>(
         &self,
         db: &Database,
@@ -45,7 +46,7 @@ impl Clients {
                 .is_none_or(|lease| lease.is_fresh(conn.timeout_ms, now))
             && auth::is_enough(&self.settings, &conn.identities);
         let estimator = conn.estimator(db, &self.settings);
-        // The size of data shows in the result, which saves a lookup.
+        // For getData, estimate only the ACL check. The data size is checked on the result, which saves a lookup.
         let cost = match matches!(request, Request::GetData { .. }) {
             true => estimator.check(path),
             false => estimator.cost(request),

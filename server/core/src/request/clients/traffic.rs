@@ -1,4 +1,5 @@
-//! What is read and written in each namespace (`DataTree.updateReadStat`, `updateWriteStat`).
+//! Reports the bytes read and written per namespace (top-level znode) for metrics. Mirrors Apache's
+//! `DataTree.updateReadStat` and `updateWriteStat`.
 
 use std::sync::Arc;
 
@@ -9,10 +10,10 @@ use crate::db::Change;
 use crate::io::{Output, Outputs};
 use crate::status::PeerEvent;
 
-/// What a read counts for the Stat, bytes (`DataTree.STAT_OVERHEAD_BYTES`).
+/// Bytes that each read counts for the node's `Stat` (Apache's `DataTree.STAT_OVERHEAD_BYTES`).
 const STAT_BYTES: u64 = 68;
 
-/// Among this many changes, consecutive deletions in one namespace are reported together.
+/// In a batch of at least this many changes, consecutive deletions in one namespace are reported as a single event.
 const BULK_MIN: usize = 1024;
 
 fn len(bytes: usize) -> u64 {
@@ -31,7 +32,7 @@ pub(super) fn with_path_and_stat(path: &str, content: u64) -> u64 {
     len(path.len()) + STAT_BYTES + content
 }
 
-/// What the successful read of one node counts.
+/// Returns the bytes that a successful read of one node counts for in the traffic metrics.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no content")]
 pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
     let content = match response {
@@ -42,7 +43,7 @@ pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
     with_path_and_stat(path, content)
 }
 
-/// Calls `each` with the path and the bytes of every node that a request has read.
+/// Calls `each` with the path and byte count of every node that a request has read.
 pub(super) fn for_each_read(
     request: &Request,
     response: &Response,
@@ -72,7 +73,7 @@ pub(super) fn for_each_read(
 }
 
 impl Clients {
-    /// Tells what a transaction wrote: of each change, the lengths of path and data.
+    /// Reports the bytes that a transaction wrote, per namespace. Each change counts the lengths of its path and data.
     pub(crate) fn wrote(&mut self, changes: &[Change], out: &mut Outputs) {
         let is_bulk = changes.len() >= BULK_MIN;
         for change in changes {
@@ -89,7 +90,7 @@ impl Clients {
             let gone = matches!(change, Change::Deleted { .. }) && is_top;
             let bytes = len(path.len()) + data;
             match out.last_mut() {
-                // A session may have millions of ephemerals.
+                // Merge bulk deletions into one event: closing a session may delete millions of ephemeral nodes.
                 Some(Output::Event(PeerEvent::Wrote {
                     namespace: last,
                     bytes: sum,
@@ -112,7 +113,7 @@ impl Clients {
         }
     }
 
-    /// Reports the bytes that were read of one node.
+    /// Reports the bytes read from one node to the metrics of its namespace.
     pub(super) fn has_read(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
         if let Some(namespace) = self.namespaces.of(path) {
             out.push(Output::Event(PeerEvent::Read { namespace, bytes }));

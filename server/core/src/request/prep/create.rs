@@ -1,5 +1,5 @@
-//! create in its four forms: persistent, ephemeral, container, with a time to live
-//! (`PrepRequestProcessor.pRequest2TxnCreate`).
+//! Prepares the creation of persistent, ephemeral, container and TTL nodes. Mirrors Apache's
+//! `PrepRequestProcessor.pRequest2TxnCreate`.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
 use crate::request::outstanding::FutureNode;
 use crate::request::{acl, cost, quota};
 
-/// The longest time to live: what the five low bytes of an owner hold.
+/// The maximum TTL. A TTL is stored in the five low bytes of the node's `ephemeralOwner`.
 pub(super) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
-/// What the flags of a create ask for (`CreateMode`).
+/// The decoded flags of a create request (Apache's `CreateMode`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Mode {
     ephemeral: bool,
@@ -26,7 +26,7 @@ struct Mode {
 
 impl Mode {
     fn from_flags(flags: i32) -> Result<Self, ErrorCode> {
-        // 4, container, says nothing here: the operation does.
+        // Flag value 4 (container) is accepted but has no effect: the opcode decides whether a node is a container.
         if !(0..=6).contains(&flags) {
             return Err(ErrorCode::BadArguments);
         }
@@ -37,8 +37,8 @@ impl Mode {
         })
     }
 
-    /// Only the flags with a time to live go with the operation that has one, and only where such nodes
-    /// are enabled. (Of some others Apache makes a transaction that no server survives.)
+    /// Checks that TTL flags appear exactly with the createTTL opcode, that the TTL is in range, and that TTL nodes are
+    /// `enabled`. Apache turns some mismatches into a transaction that crashes every server.
     fn check_ttl(self, op: CreateOp, ttl_ms: i64, enabled: bool) -> Result<(), ErrorCode> {
         if self.ttl && !enabled {
             return Err(ErrorCode::Unimplemented);
@@ -103,7 +103,7 @@ impl Prep<'_> {
         Ok(self.add(parent_path, parent, create))
     }
 
-    /// Notes a new node, when all is checked.
+    /// Records a new node, updates its parent, and returns the transaction. The caller has done all checks.
     pub(super) fn add(
         &mut self,
         parent_path: &str,
@@ -117,8 +117,8 @@ impl Prep<'_> {
         let before = parent.stat;
         parent.children += 1;
         parent.counter = parent_cversion;
-        // After 2^31-1 creations this stands still, and with it the time of the last one; names go on
-        // with negative numbers until what is under way is applied.
+        // Once the parent's cversion reaches `i32::MAX`, creations no longer update it or the pzxid. Sequence numbers
+        // wrap to negative values until the outstanding changes are applied.
         if parent.stat.cversion != i32::MAX {
             parent.stat.cversion = parent_cversion;
             parent.stat.pzxid = zxid.to_wire();
@@ -150,7 +150,7 @@ impl Prep<'_> {
     }
 }
 
-/// The counter of a parent as the end of a name: at least ten digits, signed.
+/// Formats the suffix of a sequential node's name: the parent's signed counter, zero-padded to ten characters.
 fn sequence_suffix(cversion: i32) -> String {
     format!("{cversion:010}")
 }

@@ -1,7 +1,7 @@
-//! reconfig: every check that Apache makes before a membership begins to change, in its order, and
-//! the transaction (`PrepRequestProcessor.pRequest2Txn`, `QuorumPeerConfig.parseDynamicConfig`).
+//! Validates a reconfig request and builds its transaction. Makes the same checks in the same order as Apache's
+//! `PrepRequestProcessor.pRequest2Txn` and `QuorumPeerConfig.parseDynamicConfig`.
 //!
-//! The client hears a number; the log of the leader has the reason.
+//! The client receives only an error code. The leader logs the reason.
 
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
@@ -16,37 +16,36 @@ use super::Prep;
 use crate::db::CONFIG_PATH;
 use crate::status::PeerEvent;
 
-/// Letters of a reason that are reported: a client may send a million of them.
+/// Maximum number of characters logged for a refusal. The reason quotes client input, which can be a megabyte long.
 const WHY_MAX: usize = 300;
 
-/// The longest config. Each vote carries it.
+/// Maximum size of the membership config in bytes. It must fit into an election vote, which carries it.
 const CONFIG_LEN_MAX: u64 = MESSAGE_LEN_MAX as u64 / 2;
 
-/// How a server is written whom a request brings in.
+/// The syntax hint in error messages about a malformed joining server.
 const JOINING: &str =
     "expected server.N=host:quorumPort:electionPort[:role];[clientAddress:]clientPort";
 
-/// Why the members stay as they are: for the client, and for the log.
+/// A refused reconfig: the error code for the client, and the reason for the log.
 #[derive(Debug)]
 struct Refusal {
     code: ErrorCode,
     why: String,
 }
 
-/// Arguments that do not do.
 fn bad(why: impl Into<String>) -> Refusal {
     let (code, why) = (ErrorCode::BadArguments, why.into());
     Refusal { code, why }
 }
 
-/// Where Apache lets the exception of a parser through.
+/// Builds a `MarshallingError` refusal, for input on which Apache's parser throws an uncaught exception.
 fn unreadable(why: impl Into<String>) -> Refusal {
     let (code, why) = (ErrorCode::MarshallingError, why.into());
     Refusal { code, why }
 }
 
 impl Prep<'_> {
-    /// The new config, if it may be proposed.
+    /// Prepares the transaction for a reconfig. If the request is refused, records the reason for the log.
     pub(super) fn reconfig(&mut self, request: &ReconfigRequest) -> Result<TxnBody, ErrorCode> {
         self.next_config(request).map_err(|Refusal { code, why }| {
             let mut ids = self.asker.auth.iter();
@@ -132,7 +131,7 @@ impl Prep<'_> {
     }
 }
 
-/// The text of a config, if it fits into a vote and into a transaction of `txn_bytes`.
+/// Serializes a config. Fails if it is too large for an election vote or for a transaction of `txn_bytes`.
 fn bounded_text(config: &Membership, txn_bytes: u64) -> Result<Bytes, Refusal> {
     let (text, len_max) = (config.to_text(), CONFIG_LEN_MAX.min(txn_bytes / 2));
     if text.len() as u64 > len_max {
@@ -153,13 +152,13 @@ fn spec(text: &str) -> Result<ServerSpec, Refusal> {
     ServerSpec::parse(text.trim()).map_err(|e| bad(e.to_string()))
 }
 
-/// The parts of a list, trimmed, without empty ones.
+/// Splits a list at `separator`, trims the parts, and drops the empty ones.
 fn split(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
     let parts = text.into_iter().flat_map(move |t| t.split(separator));
     parts.map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// The membership without those who leave and with those who join.
+/// Applies an incremental reconfig to `current`: removes the leaving servers and adds the joining ones.
 fn changed(current: &Membership, request: &ReconfigRequest) -> Result<Membership, Refusal> {
     if !current.groups.is_empty() {
         let why =
@@ -191,7 +190,7 @@ fn changed(current: &Membership, request: &ReconfigRequest) -> Result<Membership
     Ok(next)
 }
 
-/// Whether they would listen at the same place; a wildcard is no place.
+/// Whether two servers have a host and port in common. Wildcard addresses are ignored.
 fn share_an_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     let addresses = |spec: &ServerSpec| -> Vec<HostPort> {
         let of_peers = [spec.quorum_places(), spec.election_places()].concat();
@@ -203,7 +202,7 @@ fn share_an_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     addresses(a).iter().any(|mine| theirs.contains(mine))
 }
 
-/// A whole new membership, in the syntax of a properties file; commas stand for line ends.
+/// Parses the complete member list of a non-incremental reconfig: Java properties syntax, with commas as line breaks.
 fn replacement(text: &str, standalone_enabled: bool) -> Result<Membership, Refusal> {
     let mut next = Membership::default();
     for line in split(Some(&text.replace(',', "\n")), '\n') {
@@ -236,7 +235,7 @@ fn replacement(text: &str, standalone_enabled: bool) -> Result<Membership, Refus
     next.check_ids().map_err(|e| bad(e.to_string()))?;
     let voters = next.voters().count();
     let observers = next.servers.values().any(|s| s.role == Role::Observer);
-    // What Apache refuses with an exception that it does not translate.
+    // Apache rejects these voter counts with an uncaught exception, so the client gets `MarshallingError`.
     let untranslated = match voters {
         0 => observers || !standalone_enabled,
         1 => observers && standalone_enabled,

@@ -1,6 +1,7 @@
-//! The writes of a restore: transactions as `db/subtree.rs` has planned them, with their versions and counters.
+//! Prepares the writes of a subtree restore. `db/subtree.rs` has planned them as transactions, with explicit versions
+//! and counters.
 //!
-//! The tree may have changed since. A write that does not fit fails, and whoever restores plans again.
+//! The tree may have changed since the plan was made. A write that no longer applies fails, and the caller plans again.
 
 use zk_wire::client::ErrorCode;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
@@ -22,7 +23,7 @@ impl Prep<'_> {
         if TXN_FRAME_BYTES + body.encoded_len() as u64 > self.asker.cfg.limits.txn_bytes {
             return Err(self.refuse(Oversized::Transaction));
         }
-        // Apache's servers cannot apply this one within a multi.
+        // A setACL is accepted only on its own, because Apache servers cannot apply it inside a multi.
         if let TxnBody::SetAcl { path, acl, version } = body {
             let node = self.restorable(path)?;
             return Ok(self.write_acl(path, node, acl.clone(), *version));
@@ -91,7 +92,8 @@ impl Prep<'_> {
         Ok(self.add(parent_path, parent, create))
     }
 
-    /// A node that a restore may change. An ephemeral one may be a lock that somebody holds.
+    /// Returns the node at `path` if a restore may change it. The config node is refused, and so are ephemeral nodes,
+    /// which may be locks in use.
     fn restorable(&self, path: &str) -> Result<FutureNode, ErrorCode> {
         if !is_valid(path) || path == CONFIG_PATH {
             return Err(ErrorCode::BadArguments);
