@@ -1,16 +1,17 @@
-//! Fast leader election (`FastLeaderElection`).
+//! Fast leader election (Apache's `FastLeaderElection`).
 //!
-//! Every voter proposes itself, adopts any better vote that it hears, and tells the others. A vote is
-//! better by epoch, then by zxid, then by server id, so that the winner has the longest history of
-//! the newest epoch. When a quorum proposes the same, the election ends: at once if all voters have
-//! spoken, else after 200 ms in which nothing better came.
+//! Every voter starts by voting for itself, adopts any better vote that it receives, and broadcasts its new vote. Votes
+//! are ordered by epoch, then zxid, then server id, so the winner has the longest history of the newest epoch. The
+//! election ends when a quorum agrees on one vote: immediately if all voters agree, otherwise after 200 ms without a
+//! better vote.
 //!
-//! A server that already has a leader answers with it; a looking server follows such hearsay only if
-//! a quorum agrees and the leader itself says that it leads.
+//! A server that already has a leader replies with that leader. A looking server joins an existing leader only if a
+//! quorum reports following it and the leader itself reports that it is leading.
 //!
-//! While a config is proposed, the voters of both are asked, and a quorum of each has to agree.
+//! During a reconfiguration, votes go to the voters of both the committed and the proposed config, and a quorum of each
+//! must agree.
 //!
-//! Left out: the oracle.
+//! Not implemented: Apache's oracle for two-server ensembles (`oraclePath`).
 
 mod looking;
 mod tally;

@@ -1,8 +1,7 @@
-//! Who votes, and what a quorum is (`QuorumMaj`, `QuorumHierarchical`), before, during and after a
-//! reconfiguration.
+//! Ensemble membership and quorum checks (Apache's `QuorumMaj` and `QuorumHierarchical`).
 //!
-//! A member knows the configuration in force and, while one is proposed, the next. Until that is in
-//! force or given up, both count: nothing is decided without a quorum of each.
+//! A server tracks the committed config and, during a reconfiguration, the proposed one. Until the proposal is
+//! committed or dropped, every decision needs a quorum of both (joint consensus).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,17 +11,17 @@ use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::bugs::Bugs;
 
-/// The configs that a member knows.
+/// The committed and the proposed membership config, as one server knows them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configs {
-    /// In force.
+    /// The config that is currently in effect.
     pub committed: Membership,
-    /// Proposed; newer than the one in force.
+    /// The config of an uncommitted reconfiguration, if any. Its version is higher than that of `committed`.
     pub proposed: Option<Membership>,
 }
 
 impl Configs {
-    /// A member of either, as the newer one has it.
+    /// Looks up `sid` in the proposed config, then in the committed one.
     #[must_use]
     pub fn server(&self, sid: Sid) -> Option<&ServerSpec> {
         let newer = self.proposed.as_ref().and_then(|p| p.servers.get(&sid));
@@ -30,12 +29,12 @@ impl Configs {
     }
 }
 
-/// One configuration, as the protocol needs it.
+/// A membership config with its voter set and text form precomputed.
 #[derive(Debug, Clone)]
 struct Config {
     membership: Membership,
     voters: BTreeSet<Sid>,
-    /// Config text with its version.
+    /// The config in text form, including its version.
     text: String,
 }
 
@@ -57,20 +56,20 @@ impl Config {
     }
 }
 
-/// The configurations that count.
+/// This server's view of the membership: the committed config and any proposed one. Decides which sets are quorums.
 #[derive(Debug, Clone)]
 pub(crate) struct Ensemble {
     me: Sid,
-    /// What this server is where no config has it.
+    /// This server's role if the committed config does not list it.
     outside: Role,
     committed: Arc<Config>,
-    /// Newer than `committed`.
+    /// The config of an uncommitted reconfiguration. Invariant: its version is higher than that of `committed`.
     proposed: Option<Arc<Config>>,
     bugs: Bugs,
 }
 
 impl Ensemble {
-    /// From the members, as `me` sees them.
+    /// Creates the view of server `me`, with `membership` as the committed config.
     pub(crate) fn new(membership: Membership, me: Sid, bugs: Bugs) -> Self {
         Self {
             bugs,
@@ -81,12 +80,12 @@ impl Ensemble {
         }
     }
 
-    /// The same for a server that comes as this, and that no config has.
+    /// Sets the role that this server has while the committed config does not list it.
     pub(crate) fn coming_as(self, outside: Role) -> Self {
         Self { outside, ..self }
     }
 
-    /// No ensemble: one server that is its own quorum.
+    /// Creates the view of a standalone server, which is a quorum by itself.
     pub(crate) fn standalone(me: Sid) -> Self {
         let config = Config {
             membership: Membership::default(),
@@ -102,8 +101,8 @@ impl Ensemble {
         }
     }
 
-    /// What was last proposed is `next`; one that is not newer than what is in force ends a
-    /// proposal. True when something changed.
+    /// Records `next` as the proposed config. If `next` is not newer than the committed config, clears the proposed
+    /// config instead. Returns true if anything changed.
     pub(crate) fn propose(&mut self, next: Membership) -> bool {
         let known = self.proposed.as_ref().map(|p| p.membership.version);
         let newer = next.version > self.version();
@@ -114,7 +113,7 @@ impl Ensemble {
         true
     }
 
-    /// `next` is in force; gives what was.
+    /// Makes `next` the committed config and returns the previous one.
     pub(crate) fn activate(&mut self, next: Membership) -> Membership {
         let version = next.version;
         let before = std::mem::replace(&mut self.committed, Arc::new(Config::new(next)));
@@ -122,27 +121,27 @@ impl Ensemble {
         before.membership.clone()
     }
 
-    /// The members in force.
+    /// Returns the membership that is currently in effect.
     pub(crate) fn committed(&self) -> &Membership {
         &self.committed.membership
     }
 
-    /// The members that are proposed.
+    /// Returns the membership of an uncommitted reconfiguration, if any.
     pub(crate) fn proposed(&self) -> Option<&Membership> {
         self.proposed.as_ref().map(|p| &p.membership)
     }
 
-    /// Text of the config in force.
+    /// Returns the committed config in text form.
     pub(crate) fn text(&self) -> &str {
         &self.committed.text
     }
 
-    /// Text of the newest config, in force or proposed.
+    /// Returns the text of the proposed config, or of the committed config if none is proposed.
     pub(crate) fn last_seen_text(&self) -> &str {
         &self.proposed.as_ref().unwrap_or(&self.committed).text
     }
 
-    /// Version of the config in force.
+    /// Returns the version of the committed config.
     pub(crate) fn version(&self) -> i64 {
         self.committed.membership.version
     }
@@ -157,47 +156,47 @@ impl Ensemble {
         own.map_or(self.outside, |s| s.role) == Role::Observer
     }
 
-    /// Whether `sid` votes, or is to.
+    /// Whether `sid` is a voter in the committed or the proposed config.
     pub(crate) fn is_voter(&self, sid: Sid) -> bool {
         self.configs().any(|c| c.voters.contains(&sid))
     }
 
-    /// Whether a config that is proposed gives somebody a vote.
+    /// Whether the proposed config adds a voter.
     pub(crate) fn has_joining_voters(&self) -> bool {
         let mut voters = self.proposed.iter().flat_map(|c| &c.voters);
         voters.any(|sid| !self.committed.voters.contains(sid))
     }
 
-    /// Whether `sid` votes in the config in force.
+    /// Whether `sid` is a voter in the committed config.
     pub(crate) fn votes_now(&self, sid: Sid) -> bool {
         self.committed.voters.contains(&sid)
     }
 
-    /// Whether the config in force has `sid`, with or without a vote.
+    /// Whether the committed config lists `sid`, as a voter or an observer.
     pub(crate) fn is_member(&self, sid: Sid) -> bool {
         self.committed.membership.servers.contains_key(&sid)
     }
 
-    /// Whether `sid` may be elected: one without weight may not.
+    /// Whether `sid` may be elected. With hierarchical quorums, a server of weight 0 may not.
     pub(crate) fn may_lead(&self, sid: Sid) -> bool {
         let membership = &self.committed.membership;
         membership.groups.is_empty() || membership.weight(sid) != 0
     }
 
-    /// Everyone who votes or is to.
+    /// Returns the voters of the committed and the proposed config, without duplicates.
     pub(crate) fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         let all: BTreeSet<Sid> = self.configs().flat_map(|c| &c.voters).copied().collect();
         all.into_iter()
     }
 
-    /// Whether these servers are a quorum of every config that counts; those who do not vote count
-    /// for nothing.
+    /// Whether `sids` are a quorum of the committed config and of the proposed config, if any. Non-voters are ignored.
     pub(crate) fn is_quorum(&self, sids: impl IntoIterator<Item = Sid>) -> bool {
         let sids: BTreeSet<Sid> = sids.into_iter().collect();
         self.is_quorum_of(|sid| sids.contains(&sid))
     }
 
-    /// The same for the voters for which `has` is true.
+    /// Whether the voters for which `has` returns true are a quorum of the committed config and of the proposed config,
+    /// if any.
     pub(crate) fn is_quorum_of(&self, has: impl Fn(Sid) -> bool) -> bool {
         if self.bugs.ignores_proposed_config() {
             return self.committed.is_quorum(has);
@@ -205,13 +204,13 @@ impl Ensemble {
         self.configs().all(|c| c.is_quorum(&has))
     }
 
-    /// Whether a config is proposed, and that was in an earlier epoch than `epoch`.
+    /// Whether an uncommitted reconfiguration exists that was proposed in an epoch before `epoch`.
     pub(crate) fn was_proposed_before(&self, epoch: Epoch) -> bool {
         let begin = Zxid::new(epoch, 0).to_wire();
         self.proposed().is_some_and(|next| next.version < begin)
     }
 
-    /// The same without what is proposed.
+    /// Returns a copy that has only the committed config.
     pub(crate) fn without_proposed(&self) -> Self {
         Self {
             proposed: None,
@@ -224,7 +223,7 @@ impl Ensemble {
 pub(crate) mod tests {
     use super::*;
 
-    /// These voters, at this version.
+    /// Builds a membership with the given voter ids and config version.
     pub(crate) fn members(voters: &[i64], version: i64) -> Membership {
         let line = |sid: &i64| format!("server.{sid}=h{sid}:1:2\n");
         let text: String = voters.iter().map(line).collect();

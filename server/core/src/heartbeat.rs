@@ -1,24 +1,25 @@
-//! When silence means that a server is lost.
+//! Heartbeat-based failure detection between Quorate servers.
 //!
-//! Our servers say at short intervals that they are there, and who hears nothing of another one for
-//! `quorate.heartbeat.timeoutMs` gives up on it. Only time counts in which this process ran itself: while it stood
-//! still it could hear nobody. After a late wake it reads first what has arrived meanwhile.
+//! Quorate servers exchange heartbeats at short intervals. A peer that sends nothing for `quorate.heartbeat.timeoutMs`
+//! is considered lost. Time during which this process was itself paused does not count, because it could not have
+//! received anything. After a pause, timeouts are deferred for one interval so that queued input is read first.
 
 use zk_wire::quorum::Heartbeat;
 
 use crate::bugs::Bugs;
 use crate::time::Mono;
 
-/// Intervals in a time-out: some heartbeats may be late.
+/// The number of heartbeat intervals per timeout, so that a few late heartbeats are tolerated.
 const INTERVALS: u64 = 10;
 
-/// Longest interval, ms.
+/// Maximum time between heartbeats, in ms.
 const INTERVAL_MAX_MS: u64 = 200;
 
-/// Intervals of another server's heartbeats that are waited for at least, whatever the time-out here is.
+/// Minimum number of a peer's own heartbeat intervals to wait before it is considered lost, even if the local timeout
+/// is shorter.
 const MISSED_MIN: u64 = 5;
 
-/// Time between heartbeats, ms; also the interval at which a server without any wakes up.
+/// Returns the time between heartbeats, in ms. With heartbeats disabled, this is still the server's wake-up interval.
 fn interval_ms(timeout_ms: u64) -> u64 {
     match timeout_ms {
         0 => INTERVAL_MAX_MS,
@@ -30,18 +31,18 @@ fn ms(from: Mono, to: Mono) -> u64 {
     to.as_ms().saturating_sub(from.as_ms())
 }
 
-/// The time in which this process ran.
+/// A clock for failure detection that excludes the time during which this process was paused.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Awake {
-    /// Time without a word after which the other one is lost, ms; 0: heartbeats are off.
+    /// Silence after which a peer is considered lost, in ms; 0 disables heartbeats.
     timeout_ms: u64,
     interval_ms: u64,
-    /// The last turn.
+    /// The time of the last call to `advance`.
     at: Mono,
     ran_ms: u64,
-    /// Whether the last turn was late.
+    /// Whether the last call to `advance` detected a pause of this process.
     late: bool,
-    /// Nobody is given up on before: what arrived meanwhile is not read yet.
+    /// No peer times out before this time, so that input that arrived during a pause is read first.
     judges_from: Mono,
 }
 
@@ -57,40 +58,42 @@ impl Awake {
         }
     }
 
-    /// This process does something. It means to do so in each interval: what is beyond, it stood still.
+    /// Advances the clock to `now`. The process wakes at least once per heartbeat interval, so a gap of more than two
+    /// intervals is treated as a pause and counts as only one.
     pub(crate) fn turn(&mut self, now: Mono, bugs: Bugs) {
         let gap_ms = ms(self.at, now);
         self.at = now;
         let late = gap_ms > 2 * self.interval_ms && !bugs.own_pause_is_silence();
         self.ran_ms += if late { self.interval_ms } else { gap_ms };
-        // A process that is late each time has read something in between, and judges at last.
+        // Only the first of consecutive pauses starts a grace period. The process reads input between them, and must
+        // time out peers eventually.
         if late && !self.late {
             self.judges_from = now.plus(self.interval_ms);
         }
         self.late = late;
     }
 
-    /// Whether silence may be judged, or there may be something to read first.
+    /// Whether peers may time out now. False during the grace period after a pause of this process.
     pub(crate) fn judges(&self) -> bool {
         self.judges_from <= self.at
     }
 
-    /// The moment, or the first after it in which silence may be judged.
+    /// Returns the timeout deadline `at`, postponed if necessary to the end of the grace period after a pause.
     pub(crate) fn judgement(&self, at: Mono) -> Mono {
         at.max(self.judges_from)
     }
 
-    /// The last turn.
+    /// Returns the time of the last call to `advance`.
     pub(crate) fn now(&self) -> Mono {
         self.at
     }
 
-    /// When this process has to do something next.
+    /// Returns the time by which this process must wake again: one heartbeat interval from now.
     pub(crate) fn next_turn(&self) -> Mono {
         self.at.plus(self.interval_ms)
     }
 
-    /// Whether this server says and expects heartbeats.
+    /// Whether this server sends and expects heartbeats.
     pub(crate) fn has_heartbeats(&self) -> bool {
         self.timeout_ms > 0
     }
@@ -99,7 +102,7 @@ impl Awake {
         self.timeout_ms
     }
 
-    /// A heartbeat of this server.
+    /// Builds a heartbeat that announces this server's heartbeat interval and `timeout_ms`.
     pub(crate) fn heartbeat(&self, stamp: u64, timeout_ms: u64) -> Heartbeat {
         let narrow = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
         Heartbeat {
@@ -110,12 +113,12 @@ impl Awake {
     }
 }
 
-/// What is heard over one connection.
+/// Detects the failure of the peer on one connection from missing heartbeats.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pulse {
-    /// How long this process had run when something was heard last, ms.
+    /// The running time of this process, excluding pauses, when the peer last sent anything, in ms.
     heard_at: u64,
-    /// The last heartbeat; `None`: the other side says none, as Apache's servers.
+    /// The peer's latest heartbeat; `None` if it has sent none. Apache servers never do.
     last: Option<Heartbeat>,
 }
 
@@ -127,22 +130,23 @@ impl Pulse {
         }
     }
 
-    /// Something was heard, whatever it was.
+    /// Restarts the timeout because data of any kind has arrived from the peer.
     pub(crate) fn hears(&mut self, awake: &Awake) {
         self.heard_at = awake.ran_ms;
     }
 
-    /// It was a heartbeat: from here on more of them are expected.
+    /// Records a heartbeat from the peer. The first heartbeat arms the detector.
     pub(crate) fn beats(&mut self, heartbeat: Heartbeat) {
         self.last = Some(heartbeat);
     }
 
-    /// The last heartbeat.
+    /// Returns the peer's latest heartbeat, if it has sent any.
     pub(crate) fn last(&self) -> Option<Heartbeat> {
         self.last
     }
 
-    /// When the other side is lost, if nothing is heard and this process goes on running.
+    /// Returns the time at which the peer counts as lost if it stays silent and this process does not pause. `None`
+    /// unless both sides use heartbeats.
     pub(crate) fn lost_at(&self, awake: &Awake) -> Option<Mono> {
         let last = self.last.filter(|_| awake.has_heartbeats())?;
         let promised_ms = MISSED_MIN * u64::from(last.interval_ms);
@@ -151,7 +155,7 @@ impl Pulse {
         Some(awake.judgement(awake.at.plus(left_ms)))
     }
 
-    /// Whether the other side is lost.
+    /// Whether the peer's heartbeat timeout has expired.
     pub(crate) fn is_lost(&self, awake: &Awake) -> bool {
         self.lost_at(awake).is_some_and(|at| at <= awake.at)
     }
@@ -161,7 +165,7 @@ impl Pulse {
 mod tests {
     use super::*;
 
-    /// A server that heard a heartbeat at 0, and then nothing.
+    /// Returns a clock with a 2 s timeout, and a detector that received one heartbeat at time 0.
     fn one_heartbeat() -> (Awake, Pulse) {
         let awake = Awake::new(2000, Mono::from_ms(0));
         let mut pulse = Pulse::new(&awake);

@@ -1,4 +1,4 @@
-//! The LOOKING role: rounds, time-outs, outcome.
+//! The LOOKING role: one server's state machine for the rounds and timeouts of a leader election.
 
 use std::collections::BTreeMap;
 
@@ -12,44 +12,45 @@ use crate::io::{Output, Outputs};
 use crate::status::{ElectionStatus, VoteStatus, VoterStatus};
 use crate::time::Mono;
 
-/// How long an agreed vote waits for a better one, ms (`finalizeWait`).
+/// Time to wait for a better vote after a quorum has agreed, in ms (Apache's `finalizeWait`).
 const FINALIZE_MS: u64 = 200;
-/// First wait before a vote is sent again, ms (`minNotificationInterval`).
+/// Initial delay before a vote is resent, in ms (Apache's `minNotificationInterval`).
 const RESEND_MIN_MS: u64 = 200;
-/// Longest wait before a vote is sent again, ms. Apache goes up to a minute; a lost message would
-/// then cost a minute, and one small message per peer and some seconds costs nothing.
+/// Maximum delay before a vote is resent, in ms. Apache backs off to a minute, so one lost message can stall an
+/// election for that long. One small message per peer every few seconds is cheap.
 const RESEND_MAX_MS: u64 = 3200;
 
-/// When it is first logged that nobody is elected, ms after the begin; then after twice that, and so on.
+/// Delay before an unfinished election is first logged, in ms. The delay doubles after each report.
 const REPORT_MIN_MS: u64 = 2_000;
 const REPORT_MAX_MS: u64 = 300_000;
 
-/// How an election ended.
+/// The result of an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// The vote that won.
+    /// The winning vote.
     pub(crate) vote: Vote,
-    /// Who leads.
     pub(crate) leader: Sid,
-    /// In which round.
+    /// The round in which the leader was elected.
     pub(crate) round: Round,
 }
 
-/// How long a round may last in which nobody is elected, at first and at most.
+/// Initial timeout of an election round while a proposed config adds voters, in ms. It doubles up to
+/// `NEXT_ROUND_MAX_MS`.
 const NEXT_ROUND_MIN_MS: u64 = 1_000;
 const NEXT_ROUND_MAX_MS: u64 = 16_000;
 
-/// Whether servers may be elected in this round that get their vote only by a config that is proposed.
+/// Whether joining members, which are voters only in a proposed config, may be elected in `round`.
 ///
-/// Such a joining voter may have more than all others, and be needed for a quorum of that config: then nobody
-/// else can lead. But those who have not heard of that config cannot elect it, and then somebody else has
-/// to lead, whom the joining voters support. Nobody knows which of the two is the case, so the rounds take
-/// turns. (Apache's joining voters name themselves in none, and such an ensemble stands still.)
+/// A joining member may have the newest history and be needed for a quorum of the proposed config, so that no other
+/// server can lead. But servers that have not seen that config cannot elect it, in which case another server must lead
+/// with its support. No server can tell which case applies, so even and odd rounds alternate between the two. (Apache's
+/// joining members never vote for themselves, so its ensemble stalls in the first case.)
 fn joining_may_lead(round: Round) -> bool {
     round.0 % 2 == 0
 }
 
-/// The vote of this server for itself in a round.
+/// Returns this server's first vote in `round`: `own`, or a vote for nobody if it is a joining member that may not lead
+/// in that round.
 fn own_in(round: Round, own: Vote, votes_now: bool) -> Vote {
     if votes_now || joining_may_lead(round) {
         own
@@ -68,11 +69,11 @@ fn vote_status(vote: Vote, state: ServerState, round: Round) -> VoteStatus {
     }
 }
 
-/// One run of the election.
+/// The state of one election on this server, which may span several rounds.
 #[derive(Debug)]
 pub(crate) struct Looking {
     me: Sid,
-    /// Own initial vote.
+    /// The vote with which this server starts each round.
     own: Vote,
     proposal: Vote,
     round: Round,
@@ -80,33 +81,35 @@ pub(crate) struct Looking {
     settled: Tally,
     resend_at: Mono,
     resend_ms: u64,
-    /// When the agreed vote stands, if nothing better comes.
+    /// The time at which the vote that a quorum agrees on wins, unless a better vote arrives first.
     finalize_at: Option<Mono>,
-    /// When the next round begins although nobody is elected; only while joining voters may lead.
+    /// The time at which the current round times out and the next begins. Applies only while a proposed config adds
+    /// voters.
     next_round_at: Mono,
     next_round_ms: u64,
     pub(crate) since: Mono,
     ignore_zxid: bool,
-    /// Whether this server has a vote. One without follows who is elected already, and supports
-    /// nobody: Apache's servers whose last zxid is -1 do the same.
+    /// Whether this server may vote. If not, it supports no candidate and only joins an already elected leader, like an
+    /// Apache server whose last zxid is -1.
     votes: bool,
-    /// The epoch of this server's restored backup. It has forgotten its acknowledgements, so it adopts only votes for a
-    /// restored history.
+    /// The epoch of the backup from which this server was restored, if any. A restored server has forgotten its
+    /// acknowledgements, so it adopts only votes for a restored history.
     pub(crate) restored: Option<Epoch>,
-    /// True if only this server's own file gives it a vote, and the other voters know it from a proposed config at most.
+    /// True if this server is a voter only according to its own config file: the other voters' committed config lacks
+    /// it.
     pub(crate) is_joining: bool,
-    /// The leader whose connection just ended: no vote of it is waited for.
+    /// The leader that this server has just lost. The election does not wait for that server's vote.
     lost: Option<Sid>,
-    /// What the others said last.
+    /// The latest vote received from each other server, for status reports.
     said: BTreeMap<Sid, VoteStatus>,
-    /// When it is logged next that nobody is elected, and how long after that again.
+    /// The next time to log that the election is still unfinished.
     report_at: Mono,
     report_ms: u64,
     report_due: bool,
 }
 
 impl Looking {
-    /// Begins a round after `last`; `own` is this server's vote for itself, or for nobody.
+    /// Starts an election in the round after `last`. `own` is this server's initial vote, normally for itself.
     pub(crate) fn new(
         me: Sid,
         own: Vote,
@@ -144,13 +147,13 @@ impl Looking {
         looking
     }
 
-    /// The connection to this leader just ended: its vote is not waited for.
+    /// Records the leader that this server has just lost, so that the election does not wait for its vote.
     pub(crate) fn has_lost(&mut self, leader: Option<Sid>) {
         self.lost = leader;
     }
 
-    /// This server may have lost what it acknowledged: it supports nobody. (One that is to become a voter
-    /// supports others.)
+    /// Stops this server from supporting any candidate, for example because it may have lost acknowledged transactions.
+    /// Not for joining members, which do support other candidates.
     pub(crate) fn without_vote(&mut self) {
         self.votes = false;
     }
@@ -159,13 +162,13 @@ impl Looking {
         self.round
     }
 
-    /// Whether it is time to tell that nobody is elected.
+    /// Returns true, once per reporting interval, when the unfinished election should be logged.
     pub(crate) fn report_is_due(&mut self) -> bool {
         std::mem::take(&mut self.report_due)
     }
 
-    /// The votes as this server knows them. `heard` has when others were heard last, at any time since the server
-    /// `started`.
+    /// Returns each voter's latest known vote. `last_contact` holds the time of each server's last message; a server
+    /// without an entry is reported as silent since this process `started`.
     pub(crate) fn status(
         &self,
         ensemble: &Ensemble,
@@ -192,7 +195,7 @@ impl Looking {
         }
     }
 
-    /// The present proposal, for answers to others.
+    /// Returns the vote that this server currently proposes.
     pub(crate) fn proposal(&self) -> Vote {
         self.proposal
     }
@@ -203,9 +206,11 @@ impl Looking {
             .map_or(at, |finalize_at| at.min(finalize_at))
     }
 
-    /// Whether a vote of this round is worse than the present proposal, so that its server has to
-    /// hear of that one: it may have begun to look after it was sent. Once for each vote: a server that
-    /// cannot take the better one answers the votes that it gets.
+    /// Whether to reply to `from` with this server's proposal because the vote in `n` is for the same round and worse.
+    /// The sender may have started looking after the proposal was broadcast.
+    ///
+    /// False for a repeated vote. A server that cannot adopt the better vote replies to it, so the exchange would never
+    /// end.
     pub(crate) fn knows_better(&self, from: Sid, n: &Notification) -> bool {
         let vote = Vote::from_wire(n.vote);
         let better = n.round == self.round && self.proposal.beats(&vote, self.ignore_zxid);
@@ -228,7 +233,7 @@ impl Looking {
         }
     }
 
-    /// Tells all voters, and itself, what it proposes.
+    /// Sends this server's proposal to all other voters and counts it in the local tally.
     fn broadcast(&mut self, ensemble: &Ensemble, out: &mut Outputs) {
         let notification = self
             .proposal
@@ -245,12 +250,14 @@ impl Looking {
         }
     }
 
-    /// Something changed in this round: is the proposal agreed, and does it wait?
+    /// Counts this round's votes for the current proposal. Returns the outcome if all voters agree; starts the finalize
+    /// timer if only a quorum does.
     fn tally(&mut self, ensemble: &Ensemble, now: Mono) -> Option<Outcome> {
         let with = self.cast(self.proposal);
         let leader = self.proposal.leader?;
-        // A candidate of a later epoch knows better what became of a reconfiguration that is uncommitted here. It may
-        // win with this server's vote and without a quorum of that config, and then waits for this server to follow.
+        // Ignore a locally uncommitted reconfiguration if the candidate is from a later epoch, because the candidate
+        // knows its outcome. The candidate may win with this server's vote but without a quorum of the proposed config,
+        // and would then wait for this server to follow.
         let epoch = self.proposal.epoch.filter(|_| leader != self.me);
         let quorum = if epoch.is_some_and(|epoch| ensemble.was_proposed_before(epoch)) {
             self.this_round
@@ -273,12 +280,12 @@ impl Looking {
         None
     }
 
-    /// Begins: a server that is its own quorum needs nobody's vote.
+    /// Counts the initial vote, which already decides the election if this server alone is a quorum.
     pub(crate) fn start(&mut self, ensemble: &Ensemble, now: Mono) -> Option<Outcome> {
         self.tally(ensemble, now)
     }
 
-    /// Time passed.
+    /// Fires the election timers that are due: progress report, finalize wait, round timeout and vote resend.
     pub(crate) fn tick(
         &mut self,
         ensemble: &Ensemble,
@@ -313,7 +320,7 @@ impl Looking {
         None
     }
 
-    /// A message of a voter.
+    /// Handles an election notification from the voter `from`. Returns the outcome if it decides the election.
     pub(crate) fn notification(
         &mut self,
         from: Sid,
@@ -326,7 +333,7 @@ impl Looking {
         self.said.insert(from, vote_status(vote, n.state, n.round));
         let is_looking = n.state == ServerState::Looking;
         if is_looking {
-            // It has left the leader that it named before.
+            // A looking sender no longer follows the leader that it reported earlier.
             self.settled.remove(from);
         }
         let electable = |sid: Sid| {
@@ -336,7 +343,8 @@ impl Looking {
         let leader = vote
             .leader
             .filter(|sid| electable(*sid) && ensemble.may_lead(*sid));
-        // One for whom nobody votes, but whose support may be needed: it hears no earlier round.
+        // Join the sender's later round even though its vote has no electable candidate. Its support may be needed, and
+        // it ignores votes from earlier rounds.
         if leader.is_none() && is_looking && n.round > self.round {
             let own = self.own_in(n.round, ensemble);
             self.enter_round(n.round, own, ensemble, now, out);
@@ -348,7 +356,8 @@ impl Looking {
             ServerState::Following | ServerState::Leading => {
                 let outcome = self.settled_vote(from, leader, vote, n, ensemble);
                 if outcome.is_none() && self.candidate_has_withdrawn(from) {
-                    // Electing it would cost a second of attempts to connect.
+                    // Start a new round: electing a candidate that already follows another leader would waste a second
+                    // on connection attempts.
                     self.next_round(ensemble, now, out);
                 }
                 outcome
@@ -356,8 +365,8 @@ impl Looking {
         }
     }
 
-    /// Whether the proposed server follows another that says it leads, and has said so just now (`from`) or after its
-    /// vote of this round.
+    /// Whether the proposed candidate now follows another server that claims leadership. The candidate must have
+    /// reported this in the current message (sent by `from`) or after its vote in this round.
     fn candidate_has_withdrawn(&self, from: Sid) -> bool {
         self.proposal.leader.is_some_and(|sid| {
             (sid == from || self.this_round.has(sid, self.cast(self.proposal)))
@@ -371,7 +380,7 @@ impl Looking {
         self.enter_round(round, own, ensemble, now, out);
     }
 
-    /// Joins a later round of the same election.
+    /// Moves to the later `round`: discards the previous round's votes and broadcasts `proposal`.
     fn enter_round(
         &mut self,
         round: Round,
@@ -397,7 +406,7 @@ impl Looking {
         now: Mono,
         out: &mut Outputs,
     ) -> Option<Outcome> {
-        // A history of unknown length takes no part.
+        // Ignore a vote without a zxid: the length of the candidate's history is unknown.
         vote.zxid?;
         if !self.votes {
             return None;
@@ -422,7 +431,8 @@ impl Looking {
         self.tally(ensemble, now)
     }
 
-    /// Someone has a leader: follow it when a quorum does and the leader says so itself.
+    /// Handles a vote from a server that is already following or leading. Returns that server's leader as the outcome
+    /// once a quorum reports the same leader and the leader itself claims leadership.
     fn settled_vote(
         &mut self,
         from: Sid,
@@ -440,8 +450,9 @@ impl Looking {
             if leader == me {
                 return round == n.round && tally.has_quorum(ensemble, cast);
             }
-            // The leader may never have logged a reconfiguration that is uncommitted here. Then no quorum of that
-            // config follows it, ever. If it has logged it, it waits for such a quorum by itself.
+            // Require only a quorum of the committed config. If the leader never logged the reconfiguration that is
+            // proposed here, no quorum of that config will ever follow it. If it did, the leader waits for that quorum
+            // itself.
             tally.says_it_leads(leader) && tally.has_quorum(&ensemble.without_proposed(), cast)
         };
         if n.round == self.round {

@@ -1,4 +1,4 @@
-//! Votes received, and whether enough of them agree.
+//! Counts the votes of an election and checks whether a quorum agrees.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use zk_wire::{Round, Sid};
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
 
-/// A vote with what is needed to compare it.
+/// A vote, together with the election round and the state of the server that cast it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cast {
     pub(super) vote: Vote,
@@ -17,8 +17,9 @@ pub(super) struct Cast {
 }
 
 impl Cast {
-    /// Votes of looking servers agree when all of them is equal; settled ones when leader and epoch
-    /// are, for zxid and round stay those of an election that others did not take part in.
+    /// Whether two votes agree. If either sender is looking, the whole vote and the round must be equal. Otherwise only
+    /// leader and epoch are compared, because following and leading servers keep the zxid and round of the election in
+    /// which each of them joined.
     fn agrees(&self, other: &Self) -> bool {
         let looking = [self.state, other.state].contains(&ServerState::Looking);
         if looking {
@@ -29,7 +30,7 @@ impl Cast {
     }
 }
 
-/// The last vote of each server.
+/// The latest vote of each server.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     casts: BTreeMap<Sid, Cast>,
@@ -44,7 +45,7 @@ impl Tally {
         self.casts.remove(&sid);
     }
 
-    /// Whether this is what a server said last.
+    /// Whether the latest vote of `sid` agrees with `cast`.
     pub(super) fn has(&self, sid: Sid, cast: Cast) -> bool {
         let last = self.casts.get(&sid);
         last.is_some_and(|last| last.agrees(&cast))
@@ -62,24 +63,24 @@ impl Tally {
             .map(|(sid, _)| *sid)
     }
 
-    /// Whether a quorum agrees with a vote.
+    /// Whether a quorum agrees with the vote `with`.
     pub(super) fn has_quorum(&self, ensemble: &Ensemble, with: Cast) -> bool {
         ensemble.is_quorum(self.agreeing(with))
     }
 
-    /// Whether every voter agrees with a vote, whatever `but` thinks.
+    /// Whether every voter other than `except` agrees with the vote `with`.
     pub(super) fn is_unanimous(&self, ensemble: &Ensemble, with: Cast, but: Option<Sid>) -> bool {
         let agreed: BTreeSet<Sid> = self.agreeing(with).chain(but).collect();
         ensemble.voters().all(|sid| agreed.contains(&sid))
     }
 
-    /// Whether a server said that it follows another, which said that it leads.
+    /// Whether the latest vote of `sid` names another server that claims leadership.
     pub(super) fn follows_a_leader(&self, sid: Sid) -> bool {
         let leader = self.casts.get(&sid).and_then(|cast| cast.vote.leader);
         leader.is_some_and(|leader| leader != sid && self.says_it_leads(leader))
     }
 
-    /// Whether the server said of itself that it leads.
+    /// Whether the latest vote of `leader` was sent in the LEADING state.
     pub(super) fn says_it_leads(&self, leader: Sid) -> bool {
         self.casts
             .get(&leader)

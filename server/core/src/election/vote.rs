@@ -1,33 +1,34 @@
-//! A vote and the order of votes.
+//! Election votes and their total order.
 
 use zk_wire::election::{Notification, ServerState, WireVote};
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
-/// Who should lead, and the history that makes it so.
+/// A vote for a candidate leader, with the last zxid and current epoch of that candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Vote {
-    /// `None`: a server that may not vote proposes nobody.
+    /// The candidate; `None` if the sender may not vote.
     pub(crate) leader: Option<Sid>,
     pub(crate) zxid: Option<Zxid>,
     pub(crate) epoch: Option<Epoch>,
 }
 
 impl Vote {
-    /// A vote for nobody.
+    /// A vote for no candidate, which loses against every real vote.
     pub(crate) const NOBODY: Self = Self {
         leader: None,
         zxid: None,
         epoch: None,
     };
 
-    /// Whether this vote beats another: epoch, then zxid, then server id.
+    /// Whether this vote is better than `other`, comparing epoch, then zxid, then server id.
     pub(crate) fn beats(&self, other: &Self, ignore_zxid: bool) -> bool {
         let zxid = |vote: &Self| if ignore_zxid { None } else { vote.zxid };
         (self.epoch, zxid(self), self.leader) > (other.epoch, zxid(other), other.leader)
     }
 
-    /// Whether the candidate starts from a restored backup, as seen by a server that has restored one in `restored`. Its
-    /// history ends in that epoch, or is from a later epoch than the one that it votes with.
+    /// Whether the candidate's history is a restored backup, judged by a server whose own restored backup ends in epoch
+    /// `restored`. True if the candidate's history ends in that epoch too, or if it votes with epoch 0 for a history
+    /// from a later epoch.
     pub(crate) fn is_for_restored(&self, restored: Epoch) -> bool {
         let history = self.zxid.map(Zxid::epoch);
         history == Some(restored) || self.epoch == Some(Epoch(0)) && history > self.epoch
@@ -41,7 +42,7 @@ impl Vote {
         }
     }
 
-    /// As a notification from a server in `state`.
+    /// Builds the election notification that carries this vote from a server in `state`.
     pub(crate) fn notify(self, state: ServerState, round: Round, config: &str) -> Notification {
         let vote = WireVote {
             leader: self.leader,

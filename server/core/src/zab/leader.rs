@@ -1,13 +1,14 @@
-//! The LEADING role.
+//! The LEADING role: the leader's side of Zab (Apache's `Leader`).
 //!
 //! ```text
-//! Discovery --quorum of promises, acceptedEpoch durable--> EpochAcks --quorum of ACKEPOCH-->
-//! Synchronization --quorum of NEWLEADER acks, own currentEpoch durable--> Broadcast
+//! Discovery --quorum of FOLLOWERINFO--> Promising --own acceptedEpoch durable--> EpochAcks
+//!   --quorum of ACKEPOCH--> Synchronization --quorum of NEWLEADER acks, own currentEpoch durable--> Broadcast
 //! ```
-//! Discovery may take a few seconds, more after failed attempts, and synchronization `initLimit` ticks. Then the leader
-//! gives up. In broadcast it gives
-//! up when it has not heard of a quorum for `syncLimit` ticks, or for `quorate.heartbeat.timeoutMs` where the
-//! others are ours.
+//!
+//! The leader steps down if a phase times out. Discovery may take a few seconds (longer after failed attempts), and
+//! synchronization `initLimit` ticks. During broadcast, the leader steps down when it no longer has a quorum of
+//! followers. It drops a follower that is silent for `syncLimit` ticks, or for `quorate.heartbeat.timeoutMs` if the
+//! follower is a Quorate server.
 
 mod admission;
 mod backlog;
@@ -52,46 +53,49 @@ use link::{Link, LinkState};
 use step_down::fail;
 use transfer::Transfer;
 
-/// The time for discovery in a first attempt, ms. It takes two round trips and two writes, whatever the size of the data.
+/// Timeout of the discovery phase on the first attempt, in ms. Discovery needs two round trips and two disk writes,
+/// regardless of the data size.
 const DISCOVERY_MS: u64 = 5_000;
 
-/// Why a role ends.
+/// Signals that this server must stop leading, following or observing. Holds the reason, for the log.
 #[derive(Debug)]
 pub(crate) struct RoleOver(pub(crate) String);
 
-/// What a leader is busy with.
+/// The leader's progress through the phases of Zab.
 #[derive(Debug)]
 enum Stage {
-    /// Collects promises; the epoch grows with what the learners have promised before.
+    /// Collecting FOLLOWERINFO from a quorum. The new epoch is raised above every epoch that a learner has accepted.
     Discovery {
         epoch: Epoch,
         promised: BTreeSet<Sid>,
     },
-    /// The epoch is fixed, its promise is being written.
+    /// The new epoch is chosen, and the leader is writing it to `acceptedEpoch`.
     Promising,
-    /// Collects acknowledgements of the epoch from voters with no newer history.
+    /// Collecting ACKEPOCH from a quorum of voters whose history is not newer than the leader's.
     EpochAcks(EpochAcks),
-    /// Collects acknowledgements of NEWLEADER.
+    /// Collecting acknowledgements of NEWLEADER from a quorum.
     Synchronization { epoch: Epoch, acked: BTreeSet<Sid> },
-    /// Serves.
+    /// The leader is established: it proposes and commits transactions.
     Broadcast(Box<Broadcast>),
 }
 
-/// The mistake of going on in the epoch of the leader that transferred the leadership.
+/// Whether the deliberate bug is active that reuses the old leader's epoch after a leadership transfer.
 // #[gamma::skip(fn_value.bool_false, relational, reason = "the same unless the simulator turns this bug on")]
 fn same_epoch(local: &Local) -> bool {
     local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::Transfer
 }
 
-/// The epoch of the config in force. Where a person has forced the members, it is later than any that was promised, and
-/// only a change of the members in a later one still is newer than that config.
+/// Returns the epoch in the committed config's version, or 0 if that epoch is implausibly high.
+///
+/// A membership forced by an administrator has an epoch above every accepted one. The new epoch must exceed it, or
+/// later reconfigurations would get lower versions than the forced config.
 fn epoch_of_config(local: &Local) -> Epoch {
     let epoch = Zxid::from_wire(local.ensemble.version()).epoch();
     let plausible = discovery::is_plausible(epoch, local.epochs.accepted);
     if plausible { epoch } else { Epoch::default() }
 }
 
-/// The first epoch of a restored backup; 0 if this server has none.
+/// Returns the first epoch in which this server may lead with its restored backup; 0 if it was not restored.
 fn epoch_after_restore(local: &Local, now: Now) -> Epoch {
     let restored = local.restored;
     let restored = restored.filter(|_| !local.cfg.bugs.restores_share_an_epoch());
@@ -108,40 +112,41 @@ impl Stage {
     }
 }
 
-/// The role.
+/// The state of a server in the LEADING role.
 #[derive(Debug)]
 pub(crate) struct Leading {
     me: Sid,
     standalone: bool,
     stage: Stage,
-    /// Invariant: of the links with one server id, at most one is past ACKEPOCH (`admission.rs`).
+    /// The learner connections. Invariant: at most one link per server id is past ACKEPOCH (see `admission.rs`).
     links: BTreeMap<LinkId, Link>,
-    /// The connection over which each learner was served last.
+    /// The most recent link on which each learner reached the broadcast phase.
     served: BTreeMap<Sid, LinkId>,
-    /// Own epoch and last zxid when the leadership began, to which the learners' are compared.
+    /// This server's current epoch and last zxid when it began to lead. Learners' histories are compared with this
+    /// pair.
     history_at_start: (Epoch, Zxid),
-    /// The earliest epoch in which this server may continue its restored backup; 0 if it has none.
+    /// The earliest epoch in which this server may lead with its restored backup; 0 if it was not restored.
     restored_into: Epoch,
-    /// When the stage must be over.
+    /// The deadline of the discovery or synchronization phase.
     stage_deadline: Mono,
     ping_at: Mono,
     quorum_check_at: Mono,
     beat_at: Mono,
     confirmations: Confirmations,
-    /// The reconnects of sessions in this epoch.
+    /// The number of session reconnects in this epoch, used to generate `MoveId`s.
     moves_counted: u64,
     late_promises: LatePromises,
     transfer: Option<Transfer>,
     backlog: Backlog,
-    /// Whether a leadership transfer was tried for the present stall of the disk.
+    /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
-    /// Learners that are gone, and when they were heard last.
+    /// The time of the last message from each learner whose link has closed.
     gone: BTreeMap<Sid, Mono>,
     comparison: Option<Comparison>,
 }
 
 impl Leading {
-    /// Begins to lead, on the promise of an election.
+    /// Starts the discovery phase as the prospective leader. Discovery may take at most `timeout_ms`.
     pub(crate) fn new(local: &mut Local, patience_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
         let mut leading = Self::at(local, now, Self::first_stage(local, now));
@@ -188,7 +193,7 @@ impl Leading {
         }
     }
 
-    /// Begins to serve alone, without an ensemble.
+    /// Creates the leader role of a standalone server, which starts directly in the broadcast phase.
     pub(crate) fn standalone(local: &mut Local, now: Now, out: &mut Outputs) -> Self {
         let mut epoch = local.last_logged.epoch();
         if local.restored.is_some() {
@@ -214,7 +219,7 @@ impl Leading {
         }
     }
 
-    /// When sessions are over, soonest first; `None` before this server tracks them.
+    /// Returns the sessions grouped by expiry time, earliest first; `None` before the broadcast phase.
     pub(crate) fn session_deadlines(&self) -> Option<Vec<(Mono, Vec<SessionId>)>> {
         if let Stage::Broadcast(b) = &self.stage {
             Some(b.session_deadlines())
@@ -223,7 +228,7 @@ impl Leading {
         }
     }
 
-    /// The epoch, once it is fixed and promised.
+    /// Returns the epoch of this leadership, once it is chosen and durable in `acceptedEpoch`.
     fn epoch(&self) -> Option<Epoch> {
         match &self.stage {
             Stage::Discovery { .. } | Stage::Promising => None,
@@ -233,7 +238,7 @@ impl Leading {
         }
     }
 
-    /// Whether work is left that exceeded the budget of an input.
+    /// Whether commits or backlogged requests are left over because they exceeded the work budget of one input.
     pub(crate) fn has_work(&self, local: &Local) -> bool {
         self.stage.broadcast().is_some_and(|b| b.has_commits_left) || self.can_work_off(local)
     }
@@ -252,9 +257,10 @@ impl Leading {
         })
     }
 
-    /// A learner connected.
+    /// Registers a new learner connection.
     pub(crate) fn connected(&mut self, id: LinkId, local: &Local, now: Now) {
-        // The first bound is generous: connecting, epoch and history take initLimit together.
+        // The initial timeout is generous, because the handshake and synchronization together may take `initLimit`
+        // ticks.
         let silent_at = now
             .mono
             .plus(local.ticks(local.cfg.init_limit + local.cfg.sync_limit));
@@ -262,7 +268,8 @@ impl Leading {
         self.links.insert(id, Link::new(silent_at, pulse, now.mono));
     }
 
-    /// A learner's connection ended. A leader that a reconfiguration deposed waits for just that.
+    /// Handles the end of a learner's connection. A leader deposed by a reconfiguration ends its role here, once too
+    /// few followers remain.
     pub(crate) fn closed(
         &mut self,
         id: LinkId,
@@ -288,7 +295,7 @@ impl Leading {
         }
     }
 
-    /// A packet of a learner. What it may not send at this point costs its connection only.
+    /// Handles a packet from a learner. A packet that is invalid in the link's state closes only that link.
     pub(crate) fn packet(
         &mut self,
         id: LinkId,
@@ -337,7 +344,7 @@ impl Leading {
         self.check_history(local)
     }
 
-    /// Disk operations of this role became durable.
+    /// Runs the action `after`, whose disk write has become durable.
     pub(crate) fn durable(
         &mut self,
         after: After,
@@ -359,7 +366,8 @@ impl Leading {
         }
     }
 
-    /// Time passed.
+    /// Runs the leader's due timers (phase timeout, session expiry, heartbeats, pings, quorum check) and its deferred
+    /// work.
     pub(crate) fn tick(
         &mut self,
         local: &mut Local,
@@ -426,7 +434,7 @@ impl Leading {
             } else if link.stream_open() {
                 let packet = Packet::Ping { zxid };
                 out.push(Output::ToLink { link: *id, packet });
-                // What comes before UPTODATE is not answered.
+                // Learners do not answer a PING before UPTODATE, so only a serving link tracks it for lag.
                 if let (LinkState::Serving, Some((last, committed))) = (link.state, sent) {
                     let behind = if link.observer { committed } else { last };
                     link.lag.pinged(zxid, behind, now.mono);
@@ -438,13 +446,13 @@ impl Leading {
         }
     }
 
-    /// When each learner was heard last.
+    /// Returns the time of the last message from each learner, including disconnected ones.
     pub(crate) fn last_heard(&self) -> impl Iterator<Item = (Sid, Mono)> {
         let gone = self.gone.iter().map(|(sid, at)| (*sid, *at));
         gone.chain(self.links.values().filter_map(Link::last_heard))
     }
 
-    /// This server and the followers that serve.
+    /// Returns the ids of this server and of the followers that have completed synchronization.
     fn synced(&self) -> impl Iterator<Item = Sid> {
         self.links
             .values()
@@ -453,7 +461,8 @@ impl Leading {
             .chain([self.me])
     }
 
-    /// False as soon as too many followers have disconnected. They may come back before the next check ends the role.
+    /// Whether the leader and its synchronized followers are still a quorum. Followers may reconnect before the next
+    /// quorum check ends the role.
     pub(crate) fn is_quorum_connected(&self, local: &Local) -> bool {
         self.standalone || local.ensemble.is_quorum(self.synced())
     }
@@ -463,14 +472,14 @@ impl Leading {
             return Ok(());
         }
         let why = "fewer followers than a quorum needs".to_owned();
-        // The followers leave a deposed leader on purpose.
+        // Followers leave a deposed leader on purpose, so losing them does not count as a failure to lead.
         Err(match self.serves_nobody() {
             true => RoleOver(why),
             false => fail(why, local, out),
         })
     }
 
-    /// Ends the role: connections close, what was proposed and not committed is given back.
+    /// Ends the leader role: closes all learner links and returns the uncommitted proposals.
     pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::Entry> {
         out.push(Output::QuorumPort { open: false });
         for (id, link) in self.links {
@@ -493,7 +502,7 @@ impl Leading {
         self.stage.broadcast().map_or(0, Broadcast::proposals_len)
     }
 
-    /// Syncs of this leader's and its learners' clients that wait for a confirmation or a commit.
+    /// Returns the number of `sync` requests, local or forwarded, that wait for a leadership confirmation or a commit.
     pub(crate) fn pending_syncs(&self) -> u64 {
         self.confirmations.syncs_len() + self.stage.broadcast().map_or(0, Broadcast::syncs_len)
     }

@@ -1,11 +1,12 @@
-//! The FOLLOWING and OBSERVING roles.
+//! The FOLLOWING and OBSERVING roles: the learner's side of Zab (Apache's `Learner`).
 //!
 //! ```text
 //! Connecting -> LeaderInfo -> Promising -> FirstSync -> (Truncating) -> Syncing -> Serving
-//!                  acceptedEpoch durable ^               history and currentEpoch durable, then
-//!                                                        the acknowledgement of NEWLEADER
 //! ```
-//! Whatever the leader may not send at this point ends the role: the server looks again.
+//!
+//! `Promising` ends with ACKEPOCH, once `acceptedEpoch` is durable. In `Syncing`, the learner acknowledges NEWLEADER
+//! once the history and `currentEpoch` are durable. Before `Syncing`, an unexpected packet ends the role, and the
+//! server returns to LOOKING.
 
 mod barrier;
 mod handshake;
@@ -35,102 +36,105 @@ use crate::zab::leader::RoleOver;
 use observer_master::ObserverMaster;
 use revalidations::Revalidations;
 
-/// History on its way in, not in the log yet.
+/// History received from the leader during synchronization and not yet written to the log.
 #[derive(Debug, Default)]
 struct Incoming {
-    /// A snapshot that replaces everything, until it is handed to the disk.
+    /// The state received with SNAP, held until NEWLEADER installs it.
     snapshot: Option<Box<Database>>,
-    /// Proposals that are not logged, oldest first.
+    /// Received proposals that are not logged yet, oldest first.
     staged: VecDeque<Entry>,
-    /// Commits that are not applied, oldest first.
+    /// The zxids of received commits that are not processed yet, oldest first.
     committed: VecDeque<Zxid>,
-    /// Whether NEWLEADER came.
+    /// Whether NEWLEADER has been received.
     new_leader: bool,
-    /// The config that it had.
+    /// The config that NEWLEADER carried.
     config: Option<Membership>,
-    /// Who leads from a reconfiguration on, and its zxid.
+    /// The leader named by the last reconfiguration committed during synchronization, and that reconfiguration's zxid.
     designated: Option<(Sid, Zxid)>,
 }
 
-/// What the learner expects next.
+/// The learner's progress through the phases of Zab.
 #[derive(Debug)]
 enum Stage {
-    /// The connection.
+    /// Waiting for the connection to the leader.
     Connecting,
-    /// LEADERINFO.
+    /// Waiting for LEADERINFO.
     LeaderInfo,
-    /// The disk: the promise of the epoch.
+    /// Waiting for `epoch` to be durable in `acceptedEpoch`. `reply` is the current epoch to report in ACKEPOCH; with
+    /// `None`, the leader does not count this server.
     Promising { epoch: Epoch, reply: Option<Epoch> },
-    /// DIFF, TRUNC or SNAP.
+    /// Waiting for DIFF, TRUNC or SNAP.
     FirstSync { epoch: Epoch },
-    /// The disk: the log is being cut. Packets wait.
+    /// Waiting for the log to be truncated. Packets that arrive meanwhile are queued.
     Truncating {
         epoch: Epoch,
         waiting: VecDeque<Packet>,
     },
-    /// The rest of the history, NEWLEADER, UPTODATE.
+    /// Receiving the rest of the history, then NEWLEADER and UPTODATE.
     Syncing { epoch: Epoch, incoming: Incoming },
-    /// Live traffic.
+    /// In the broadcast phase, serving clients.
     Serving,
 }
 
-/// Who waits for a sync.
+/// The requester of a sync that this learner has sent to the leader.
 #[derive(Debug, Clone, Copy)]
 enum Syncing {
-    /// A client.
+    /// A client of this server that called `sync`.
     Client(ConnId),
-    /// A client that came back, until what earlier connections of its session asked is applied here.
+    /// A reconnecting client, which resumes once the requests of its session's earlier connections are applied on this
+    /// server.
     Return(ConnId),
-    /// An observer of this server, for a client of its own.
+    /// An observer that forwarded a sync to this observer master.
     ObserverLink(LinkId),
-    /// A lease renewal with a leader that has no packet for it.
+    /// A lease renewal, sent as a sync because the leader does not support `SessionPacket::Renew`.
     Renewal(Renewer),
 }
 
-/// The role.
+/// The state of a server in the FOLLOWING or OBSERVING role.
 #[derive(Debug)]
 pub(crate) struct Learner {
     link: LinkId,
     pub(crate) leader: Sid,
-    /// The config that came with NEWLEADER.
+    /// The config that the leader sent with NEWLEADER.
     pub(crate) leader_config: Option<Membership>,
     observer: bool,
-    /// Whether this observer is connected to a follower instead of the leader.
+    /// Whether this server is an observer that connects to a follower (an observer master) instead of the leader.
     via_master: bool,
     stage: Stage,
-    /// When the leader's silence becomes too long.
+    /// The time at which this role ends unless the leader sends something first.
     silent_at: Mono,
-    /// What is heard of it.
+    /// Detects the leader's failure from missing heartbeats.
     pulse: Pulse,
-    /// When it was heard last.
+    /// The time of the last data received from the leader, if any.
     pub(crate) heard_at: Option<Mono>,
     beat_at: Mono,
-    /// Last zxid at the time of the promise.
+    /// The last zxid to report in ACKEPOCH, captured when the epoch was accepted.
     last_zxid: Zxid,
-    /// Invariant: the transactions that this role has logged and not applied, in order and without gaps.
+    /// The proposals that are logged but not yet applied. Invariant: in zxid order, without gaps.
     pending: VecDeque<Entry>,
-    /// Sessions with signs of life since the leader's last ping.
+    /// Sessions that were active since the leader's last PING, with their timeouts in ms.
     touched: BTreeMap<SessionId, i32>,
-    /// Syncs that the leader has, oldest first.
+    /// Syncs sent to the leader and not yet answered, oldest first.
     syncs: VecDeque<Syncing>,
-    /// Lease renewals that the leader has, oldest first.
+    /// Lease renewals sent to the leader and not yet answered, oldest first.
     renewals: VecDeque<Renewer>,
-    /// Whether the leader confirms its leadership for syncs and renewals. It does if it sends a move table.
+    /// Whether the leader confirms its leadership with a quorum before it answers syncs and lease renewals. Inferred
+    /// from its sending a table of session moves.
     leader_confirms: bool,
-    /// Identifies this role's barrier transactions, once it has needed one.
+    /// The session id that marks this learner's barrier transactions (see `barrier.rs`); allocated on first use.
     barrier_session: Option<SessionId>,
-    /// Sessions that the leader was asked about, oldest first.
+    /// Session revalidations that are in flight, oldest first.
     revalidations: Revalidations,
-    /// Whether the leader is known to understand [`Packet::Transfer`].
+    /// Whether the leader is known to support [`Packet::Transfer`].
     leader_supports_transfer: bool,
-    /// Not before then the leader is informed again that its transactions leave another tree here.
+    /// The earliest time to report another digest mismatch to the leader.
     differs_again_at: Mono,
-    /// The observers that follow this server.
+    /// The observers that this follower serves; `None` unless it is acting as an observer master.
     observer_master: Option<ObserverMaster>,
 }
 
 impl Learner {
-    /// Begins to follow or observe.
+    /// Starts following or observing `leader`. Connecting to it may take at most `timeout_ms`.
     pub(crate) fn new(
         leader: Sid,
         patience_ms: u64,
@@ -184,7 +188,7 @@ impl Learner {
         }
     }
 
-    /// The server's state as others see it.
+    /// Returns FOLLOWING or OBSERVING, as reported to other servers.
     pub(crate) fn state(&self) -> ServerState {
         if self.observer {
             ServerState::Observing
@@ -193,7 +197,7 @@ impl Learner {
         }
     }
 
-    /// Whether it waits for the log to be cut.
+    /// Whether this learner is waiting for its log to be truncated.
     pub(crate) fn is_truncating(&self) -> bool {
         matches!(self.stage, Stage::Truncating { .. })
     }
@@ -208,29 +212,29 @@ impl Learner {
         self.beat_at.min(silent_at).min(lost_at)
     }
 
-    /// Whether it follows the leader itself: the follower that an observer follows may be gone, and the leader
-    /// well.
+    /// Whether this server is connected directly to the leader. If not, a lost connection only means that its observer
+    /// master failed; the leader may be healthy.
     pub(crate) fn follows_leader(&self) -> bool {
         !self.via_master
     }
 
-    /// Whether this observer has not reached any observer master.
+    /// Whether this server is an observer that has not yet connected to any observer master.
     pub(crate) fn found_no_master(&self) -> bool {
         self.via_master && matches!(self.stage, Stage::Connecting)
     }
 
-    /// The leader is one that understands [`Packet::Transfer`].
+    /// Records that the leader supports [`Packet::Transfer`].
     pub(crate) fn knows_leader(&mut self) {
         self.leader_supports_transfer = true;
     }
 
-    /// Whether an acknowledgement counts for all proposals before it. Apache's leaders need one for each, and send no
-    /// heartbeats.
+    /// Whether the leader treats an ACK as covering all earlier proposals. Apache leaders need one ACK per proposal,
+    /// and are recognized by sending no heartbeats.
     pub(crate) fn leader_takes_cumulative_acks(&self) -> bool {
         self.pulse.last().is_some()
     }
 
-    /// Time passed.
+    /// Ends the role if the leader has timed out, and otherwise sends heartbeats when they are due.
     pub(crate) fn tick(
         &mut self,
         local: &mut Local,
@@ -257,7 +261,7 @@ impl Learner {
         Err(RoleOver(why))
     }
 
-    /// Says that this server is there: to its leader, if that does the same, and to its observers.
+    /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers.
     fn beat(&mut self, local: &Local, out: &mut Outputs) {
         self.beat_at = local.awake.next_turn();
         if !local.awake.has_heartbeats() {
@@ -271,7 +275,7 @@ impl Learner {
         self.beat_for_observers(local, out);
     }
 
-    /// Something came from the leader or an observer, whatever it is.
+    /// Restarts the timeouts of `link`, to the leader or to an observer, because data of any kind has arrived on it.
     pub(crate) fn hears(&mut self, link: LinkId, local: &Local, now: Now) {
         if !self.is_link(link) {
             self.hears_observer(link, local, now);
@@ -296,7 +300,7 @@ impl Learner {
         self.heard_at = Some(now.mono);
     }
 
-    /// A packet of the leader.
+    /// Dispatches a packet from the leader to the handler for the current stage.
     pub(crate) fn packet(
         &mut self,
         packet: Packet,
@@ -309,7 +313,7 @@ impl Learner {
             Stage::LeaderInfo => self.leader_info(packet, local, out),
             Stage::FirstSync { .. } => self.first_sync(packet, local, out),
             Stage::Truncating { waiting, .. } => {
-                // Bounded by the leader's own recent history; it waits for the acknowledgement.
+                // Queue the packet until the log is truncated.
                 waiting.push_back(packet);
                 Ok(())
             }
@@ -321,7 +325,7 @@ impl Learner {
         }
     }
 
-    /// The leader sent its whole state.
+    /// Handles SNAP: keeps the leader's snapshot in memory until NEWLEADER installs it.
     pub(crate) fn snapshot(
         &mut self,
         zxid: Zxid,
@@ -348,7 +352,7 @@ impl Learner {
         Ok(())
     }
 
-    /// The log is cut; what waited meanwhile is handled now.
+    /// Reloads the state after the log has been truncated, then handles the packets that were queued meanwhile.
     pub(crate) fn truncated(
         &mut self,
         recovery: Recovery,
@@ -371,7 +375,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Disk operations of this role became durable.
+    /// Sends the acknowledgement that waited for a disk write to become durable.
     pub(crate) fn durable(&mut self, after: After, out: &mut Outputs) {
         match after {
             After::Ack(link, zxid) => {
@@ -385,7 +389,7 @@ impl Learner {
         }
     }
 
-    /// Ends the role: gives back what is logged and not committed.
+    /// Ends the learner role: closes its links and returns the proposals that are logged but not committed.
     pub(crate) fn end(
         mut self,
         why: &str,

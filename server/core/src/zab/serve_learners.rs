@@ -1,4 +1,4 @@
-//! What whoever serves learners does alike: a leader, and a follower that has observers.
+//! Helpers shared by the two kinds of server that serve learners: the leader and observer masters.
 
 use zk_wire::Sid;
 use zk_wire::quorum::{LearnerInfo, Packet};
@@ -8,7 +8,8 @@ use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::status::PeerEvent;
 
-/// Whether a learner that introduces itself can be served; else why not.
+/// Validates a learner's FOLLOWERINFO or OBSERVERINFO. Fails if the learner has this server's id or a newer config
+/// version.
 pub(super) fn check_info(
     info: &LearnerInfo,
     local: &Local,
@@ -28,7 +29,8 @@ pub(super) fn check_info(
     Ok(())
 }
 
-/// COMMIT or INFORM, which for a config say who leads from here on.
+/// Builds the COMMIT (for a follower) or INFORM (for an observer) of `entry`. For a reconfiguration, `leader` is the
+/// leader under the new config and selects the ANDACTIVATE variant.
 pub(super) fn commit_packet(entry: &Entry, observer: bool, leader: Option<Sid>) -> Packet {
     let zxid = entry.zxid();
     let txn = || entry.raw.clone();

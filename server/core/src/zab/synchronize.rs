@@ -1,5 +1,5 @@
-//! What synchronizes a learner with the committed history: DIFF with what it lacks, TRUNC, or SNAP
-//! (`LearnerHandler.syncFollower`).
+//! Sends the committed history to a learner as DIFF, TRUNC or SNAP (Apache's `LearnerHandler.syncFollower`). Shared by
+//! the leader and observer masters.
 
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
@@ -10,19 +10,19 @@ use crate::local::Local;
 use crate::local::history::SyncPlan;
 use crate::status::{PeerEvent, SyncKind, Synchronization};
 
-/// The committed history for one learner.
+/// The parameters for sending the committed history to one learner.
 #[derive(Debug)]
 pub(super) struct Committed<'a> {
     pub(super) link: LinkId,
-    /// The last zxid that it has.
+    /// The last zxid in the learner's log.
     pub(super) last_zxid: Zxid,
     pub(super) plan: SyncPlan,
-    /// What memory has no more, oldest first.
+    /// Transactions read from the log on disk because they are no longer in memory, oldest first.
     pub(super) from_disk: &'a [Entry],
 }
 
 impl Committed<'_> {
-    /// Queues it, and tells how much it is.
+    /// Queues the DIFF, TRUNC or SNAP and its transactions on the link. Returns the method used and the amount of data.
     pub(super) fn send(&self, local: &Local, out: &mut Outputs) -> Synchronization {
         let link = self.link;
         let mut send = |packet| out.push(Output::ToLink { link, packet });
@@ -61,7 +61,7 @@ impl Committed<'_> {
     }
 }
 
-/// The kind of a plan, for who counts syncs under way.
+/// Classifies a plan for the metrics of synchronizations in progress. TRUNC counts as DIFF.
 pub(super) fn kind(plan: SyncPlan) -> SyncKind {
     match plan {
         SyncPlan::Diff | SyncPlan::Trunc { .. } => SyncKind::Diff,
@@ -69,7 +69,7 @@ pub(super) fn kind(plan: SyncPlan) -> SyncKind {
     }
 }
 
-/// Tells how a learner is synchronized.
+/// Emits the event that reports how the learner `sid` is synchronized.
 pub(super) fn note(sid: Sid, sync: Synchronization, out: &mut Outputs) {
     out.push(Output::Event(PeerEvent::Synchronized { sid, sync }));
 }

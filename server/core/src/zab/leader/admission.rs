@@ -1,11 +1,11 @@
-//! Admission of a learner: which of several links with one id counts, and whether its data belongs to this ensemble.
+//! Admission of learners: resolves several links with the same server id, and rejects data from another ensemble.
 //!
-//! A learner that reconnects may be told to truncate transactions that it has acknowledged on its old link, and the
-//! network may still deliver those acknowledgements. So the new link supersedes the old one before synchronization begins.
+//! A learner that reconnects may be told to truncate transactions that it acknowledged on its old link, and the network
+//! may still deliver those acknowledgements. So the new link supersedes the old one before synchronization begins.
 //!
-//! A link from another process with the id of a serving learner comes from a restart or from a clone. It waits until the
-//! old link ends, or until the old link answers a PING that was sent after the new one arrived, which proves that both
-//! processes run.
+//! A link from another process with the id of a serving learner means a restart or a clone. The new link is parked
+//! until the old link closes (a restart), or is rejected when the old link answers a PING sent after the new one
+//! arrived, which proves that both processes are running (a clone).
 
 use zk_wire::quorum::{LearnerInfo, Packet};
 use zk_wire::{Epoch, Sid, Zxid};
@@ -18,15 +18,16 @@ use crate::local::Local;
 use crate::status::PeerEvent;
 use crate::time::Now;
 
-/// The zxid of the PING that tests whether the process behind an older link still runs. The counter identifies the
-/// new link. No leader serves in epoch 0.
+/// Returns the zxid for a PING that tests whether the process on an older link with the same server id is still
+/// running. The counter identifies the `newer` link. Epoch 0 sets it apart from normal pings, because no leader serves
+/// in that epoch.
 fn duplicate_probe(newer: LinkId) -> Zxid {
     let counter = Zxid::from_u64(newer.0).counter();
     Zxid::new(Epoch(0), counter | 1)
 }
 
 impl Leading {
-    /// Closes all other links of the learner on `id`, and forgets its acknowledgements.
+    /// Makes `id` the only link of the learner `sid`: closes its other links and discards its earlier acknowledgements.
     pub(super) fn supersede(&mut self, id: LinkId, sid: Sid, local: &Local, out: &mut Outputs) {
         if let Stage::Broadcast(b) = &mut self.stage {
             b.forget_acks(sid);
@@ -44,7 +45,8 @@ impl Leading {
         found.map(|(id, _)| *id).collect()
     }
 
-    /// Parks the link `id` if another process with its server id is being served; true if it did.
+    /// Parks the link `id` if another process with the same server id is already being served, and pings that process.
+    /// Returns true if the link was parked.
     pub(super) fn park_duplicate(&mut self, id: LinkId, local: &Local, out: &mut Outputs) -> bool {
         let Some(new) = self.links.get(&id) else {
             return false;
@@ -65,7 +67,8 @@ impl Leading {
         true
     }
 
-    /// Rejects the parked link whose probe the link `older` has answered with `zxid`.
+    /// Handles a reply to the duplicate probe `zxid` on the link `older`: that process is alive, so the link parked
+    /// behind it is rejected.
     pub(super) fn reject_duplicate(&mut self, older: LinkId, zxid: Zxid, out: &mut Outputs) {
         let parked = LinkState::AwaitOlderLink(older);
         for id in self.links_where(|id, link| link.state == parked && duplicate_probe(id) == zxid) {
@@ -80,7 +83,7 @@ impl Leading {
         }
     }
 
-    /// Continues the handshake of the links that were parked behind `older`, which has ended.
+    /// Resumes the handshake of the links that were parked behind the link `older`, which has closed.
     pub(super) fn unpark(&mut self, older: LinkId, out: &mut Outputs) {
         let Some(epoch) = self.epoch() else { return };
         for id in self.links_where(|_, link| link.state == LinkState::AwaitOlderLink(older)) {
@@ -88,15 +91,16 @@ impl Leading {
         }
     }
 
-    /// Whether a learner has begun a later epoch than this leader's. A quorum has promised that epoch. So either this
-    /// leader has no quorum left, or the learner's data was restored or belongs to another ensemble.
+    /// Whether the learner's current epoch is later than this leader's. A quorum must have accepted that epoch, so
+    /// either this leader has lost its quorum, or the learner's data was restored or belongs to another ensemble.
     pub(super) fn is_from_later_epoch(&self, info: &LearnerInfo, local: &Local) -> bool {
         let current = info.instance.and_then(|instance| instance.current_epoch);
         self.epoch().is_some_and(|epoch| current > Some(epoch))
             && !local.cfg.bugs.restored_overrides_quorum()
     }
 
-    /// Tells such a learner to discard its data, once a quorum has confirmed this leader.
+    /// Tells a learner from a later epoch to discard its data, once a quorum has confirmed that this server still
+    /// leads.
     pub(super) fn reject_foreign(
         &mut self,
         id: LinkId,

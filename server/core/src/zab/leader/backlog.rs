@@ -1,8 +1,9 @@
-//! Requests that the leader cannot propose yet, in the order of their arrival.
+//! The leader's FIFO queue of requests that it cannot propose yet.
 //!
-//! They wait during a leadership transfer, while an unlisted closeSession is in flight, and while too many bytes are
-//! uncommitted or wait for the disk. Each Quorate server bounds its share with its write window
-//! (`request/clients/fairness.rs`). Any other learner loses its link if its share grows too large.
+//! Requests wait during a leadership transfer, while a closeSession that does not list its ephemerals is in flight, and
+//! while too many bytes are uncommitted or not yet durable (backpressure). A Quorate server limits its share of the
+//! queue with its write window (`request/clients/fairness.rs`). Any other learner is disconnected if its share grows
+//! too large.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +20,8 @@ use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::time::Now;
 
-/// The highest cost of the waiting requests of one learner. It may forward those of several observers.
+/// Maximum total cost of one learner's queued requests. It spans several write windows, because a learner may also
+/// forward the requests of observers.
 const LEARNER_SHARE_MAX: u64 = 16 * WINDOW_EXPENSIVE;
 
 #[derive(Debug)]
@@ -40,12 +42,12 @@ impl Queued {
     }
 }
 
-/// The queue.
+/// Writes and syncs that wait until the leader can propose again.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// Each request with its cost.
+    /// The queued requests in order of arrival, each with its estimated cost.
     queue: VecDeque<(Queued, u64)>,
-    /// Invariant: the sums of those costs, for each link that has requests in the queue.
+    /// The total cost of the queued requests of each link. Invariant: links without queued requests have no entry.
     shares: BTreeMap<LinkId, u64>,
 }
 
@@ -81,7 +83,7 @@ fn cost_of(ask: &Ask, local: &Local) -> u64 {
 }
 
 impl Leading {
-    /// Proposes a write, now or in its turn.
+    /// Proposes a write immediately if possible, and otherwise appends it to the backlog.
     pub(super) fn propose(
         &mut self,
         ask: Ask,
@@ -92,7 +94,7 @@ impl Leading {
         if self.backlog.queue.is_empty() && self.may_propose(local) {
             return self.propose_now(ask, local, now, out);
         }
-        // The next request of a new session must find it.
+        // Register a new session while its createSession is still queued, so that its next request finds it.
         if let Stage::Broadcast(b) = &mut self.stage {
             b.begin_session(&ask, now);
             let cost = cost_of(&ask, local);
@@ -101,7 +103,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Answers a sync when the leadership is confirmed and all earlier requests are committed.
+    /// Answers a sync once the leadership is confirmed and all earlier requests, including backlogged ones, are
+    /// committed.
     pub(super) fn sync(&mut self, who: Syncing, local: &mut Local, now: Now, out: &mut Outputs) {
         if self.backlog.queue.is_empty() {
             self.sync_now(who, local, now, out);
@@ -123,7 +126,8 @@ impl Leading {
     }
 
     fn may_propose(&self, local: &Local) -> bool {
-        // Half, so that a learner that keeps up with this server stays below its own limit.
+        // Use half of the disk backlog limit, so that a learner that keeps pace with this leader stays below its own
+        // limit.
         let bytes_max = local.cfg.limits.disk_backlog_bytes / 2;
         (self.transfer.is_none() || local.cfg.bugs.proposes_during_transfer())
             && local.disk.backlog_bytes() <= bytes_max
@@ -133,7 +137,7 @@ impl Leading {
                 .is_some_and(|b| b.has_room(bytes_max))
     }
 
-    /// Whether the first request of the backlog may proceed.
+    /// Whether the oldest request in the backlog can be processed now.
     pub(super) fn can_work_off(&self, local: &Local) -> bool {
         match self.backlog.queue.front() {
             Some((Queued::Ask(_), _)) => self.may_propose(local),
@@ -142,7 +146,7 @@ impl Leading {
         }
     }
 
-    /// Handles waiting requests, within the budget of one input.
+    /// Processes backlogged requests in order, until one must wait or the work budget of this input is spent.
     pub(super) fn work_off(
         &mut self,
         local: &mut Local,

@@ -1,4 +1,4 @@
-//! Broadcast: proposals, acknowledgements, commits; what is asked comes from `requests`.
+//! The leader's broadcast phase: proposes transactions, counts acknowledgements and commits in zxid order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -26,24 +26,25 @@ use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::commit_packet;
 
-/// Proposals whose time is remembered for each follower, of those that go out within `syncLimit`.
+/// The number of proposal send times sampled per follower in each `syncLimit` period, to measure its lag.
 const NOTES_PER_SYNC_LIMIT: u64 = 32;
 
-/// One input commits no further proposal once it has this many outputs. Each commit may notify every connection.
+/// Once an input has produced this many outputs, further commits are deferred to the next input. A single commit can
+/// notify every connection.
 const OUTPUTS_MAX: usize = 16_384;
 
-/// Who waits for a sync.
+/// The requester of a sync, to be answered when the sync completes.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Syncing {
     Client(ConnId),
     Learner(LinkId),
-    /// A session that came back to this server, until what its earlier connections had asked is
-    /// applied or refused.
+    /// A session that reconnected to this server. It resumes once the requests of its earlier connections are applied
+    /// or rejected.
     Session(Returning),
 }
 
 impl Syncing {
-    /// The link on which the sync came.
+    /// Returns the learner link on which the sync arrived; `None` for a client of this server.
     pub(super) fn link(self) -> Option<LinkId> {
         match self {
             Self::Learner(link) => Some(link),
@@ -52,35 +53,36 @@ impl Syncing {
     }
 }
 
-/// State of an established leader.
+/// The state of an established leader in the broadcast phase.
 #[derive(Debug)]
 pub(crate) struct Broadcast {
     epoch: Epoch,
-    /// Last zxid that was given out. Invariant: at least `committed`.
+    /// The zxid of the last proposal. Invariant: at least `committed`.
     pub(super) last: Zxid,
-    /// Invariant: it is applied here, and a quorum has it on disk.
+    /// The last committed zxid. Invariant: it is applied on this server and durable on a quorum.
     committed: Zxid,
     pub(super) outstanding: Outstanding,
-    /// Invariant: the transactions after `committed` up to `last`, in order and without gaps.
+    /// The uncommitted proposals. Invariant: exactly the transactions after `committed` up to `last`, in order.
     proposals: VecDeque<Entry>,
-    /// Invariant: the bytes of `proposals`.
+    /// The total encoded size of `proposals`, in bytes.
     proposed_bytes: u64,
-    /// Whether the last proposal is an unlisted closeSession. Nothing can be prepared until it is applied.
+    /// Whether the last proposal is a closeSession that does not list its ephemerals. No other write can be prepared
+    /// until it is applied.
     awaits_close: bool,
-    /// Whether a quorum has acknowledged the oldest proposal, and its commit is left for the next input.
+    /// Whether committing stopped at `OUTPUTS_MAX` and must continue with the next input.
     pub(super) has_commits_left: bool,
-    /// The expired sessions whose close is not committed.
+    /// Expired sessions whose closeSession is not committed yet.
     pub(super) expiring: BTreeSet<SessionId>,
-    /// What each voter has acknowledged; acknowledging one acknowledges all before it. Invariant: it came on the voter's
-    /// current link, so no TRUNC or SNAP can have removed it.
+    /// The highest zxid that each voter has acknowledged; acknowledgements are cumulative. Invariant: each came from
+    /// the voter's current link, so no TRUNC or SNAP can have removed the transaction.
     acked: BTreeMap<Sid, Zxid>,
     pub(super) sessions: SessionTracker,
-    /// Syncs, each with the proposal whose commit it waits for. Invariant: sorted by that zxid, so that each is answered
-    /// before a later write of its connection is applied.
+    /// Pending syncs, each with the zxid whose commit it waits for. Invariant: sorted by that zxid, so that a sync is
+    /// answered before a later write of its connection is applied.
     syncs: VecDeque<(Zxid, Syncing)>,
     pub(super) cleanup: ContainerManager,
-    /// A reconfiguration has made another the leader: this one commits nothing any more, and waits
-    /// until then for the followers to leave.
+    /// Set once a reconfiguration has made another server the leader. This server then commits nothing more, and waits
+    /// until this deadline for its followers to leave.
     deposed_until: Option<Mono>,
 }
 
@@ -111,7 +113,8 @@ impl Broadcast {
         }
     }
 
-    /// A session that is to begin lives from here on: its client may ask more at once.
+    /// Starts tracking the session of a createSession before it commits, because its next request may follow
+    /// immediately. Ignores other writes.
     pub(super) fn begin_session(&mut self, ask: &Ask, now: Now) {
         if let Write::CreateSession { timeout_ms } = ask.write {
             self.sessions
@@ -119,7 +122,7 @@ impl Broadcast {
         }
     }
 
-    /// From here on nothing is proposed or committed.
+    /// Stops proposing and committing because another server takes over. The role ends at `until` at the latest.
     pub(super) fn depose(&mut self, until: Mono) {
         self.deposed_until = Some(until);
     }
@@ -132,17 +135,17 @@ impl Broadcast {
         self.epoch
     }
 
-    /// Last zxid that was given out.
+    /// Returns the zxid of the last proposal.
     pub(super) fn last(&self) -> Zxid {
         self.last
     }
 
-    /// What a voter has acknowledged.
+    /// Returns the highest zxid that the voter `sid` has acknowledged, or zero.
     pub(super) fn acked_by(&self, sid: Sid) -> Zxid {
         self.acked.get(&sid).copied().unwrap_or_default()
     }
 
-    /// A voter has everything up to `zxid` on disk.
+    /// Records that the voter `sid` has all transactions up to `zxid` on disk.
     pub(super) fn has_through(&mut self, sid: Sid, zxid: Zxid) {
         let acked = self.acked.entry(sid).or_default();
         *acked = (*acked).max(zxid);
@@ -152,7 +155,7 @@ impl Broadcast {
         self.committed
     }
 
-    /// When sessions are over, soonest first.
+    /// Returns the sessions grouped by expiry time, earliest first.
     pub(super) fn session_deadlines(&self) -> Vec<(Mono, Vec<SessionId>)> {
         self.sessions.deadlines().collect()
     }
@@ -161,23 +164,24 @@ impl Broadcast {
         self.proposals.len() as u64
     }
 
-    /// Whether another write may be proposed, if `bytes_max` may be uncommitted.
+    /// Whether another write may be proposed: at most `bytes_max` are uncommitted, and no closeSession blocks
+    /// preparation.
     pub(super) fn has_room(&self, bytes_max: u64) -> bool {
         !self.awaits_close && self.proposed_bytes <= bytes_max
     }
 
-    /// When the container manager goes on, or a deposed leader gives up.
+    /// Returns the next time at which the container manager has work or a deposed leader ends its role.
     pub(super) fn deadline(&self) -> Mono {
         let cleanup = self.cleanup.deadline();
         self.deposed_until.map_or(cleanup, |at| at.min(cleanup))
     }
 
-    /// Proposals that a learner that joins now has to get.
+    /// Returns the uncommitted proposals, which a follower that joins now must also receive.
     pub(super) fn proposals(&self) -> impl Iterator<Item = (Zxid, Bytes)> + '_ {
         self.proposals.iter().map(|e| (e.zxid(), e.raw.clone()))
     }
 
-    /// A voter begins anew: what it acknowledged before says nothing of its disk now.
+    /// Discards the acknowledgements of a voter that has reconnected, because synchronization may truncate its log.
     pub(super) fn forget_acks(&mut self, sid: Sid) {
         self.acked.remove(&sid);
     }
@@ -186,7 +190,7 @@ impl Broadcast {
         self.syncs.len() as u64
     }
 
-    /// A sync is through when the proposal `after` is committed.
+    /// Answers the sync of `waiter` as soon as the proposal `after` is committed, which may be immediately.
     pub(super) fn sync_behind(
         &mut self,
         after: Zxid,
@@ -218,7 +222,7 @@ impl Broadcast {
         self.proposals.into()
     }
 
-    /// Forgets the outstanding changes up to `zxid`, which is applied. Returns their number.
+    /// Removes the outstanding changes up to the applied transaction `zxid`, and returns how many were removed.
     fn applied(&mut self, zxid: Zxid, local: &Local) -> u64 {
         let before = self.outstanding.len();
         self.outstanding.applied(zxid);
@@ -228,7 +232,7 @@ impl Broadcast {
         before.saturating_sub(self.outstanding.len())
     }
 
-    /// Whether a quorum has the oldest proposal on disk.
+    /// Whether the oldest proposal can be committed because a quorum has it on disk.
     fn head_is_committed(&self, local: &Local, me: Sid) -> bool {
         if self.deposed_until.is_some() {
             return false;
@@ -249,7 +253,8 @@ impl Broadcast {
 }
 
 impl Leading {
-    /// Turns a request into a proposal.
+    /// Prepares a write as a transaction with the next zxid, sends the PROPOSAL to the followers and appends it to the
+    /// log.
     #[expect(clippy::too_many_lines, reason = "one step after the other")]
     pub(super) fn propose_now(
         &mut self,
@@ -268,7 +273,7 @@ impl Leading {
             return Ok(());
         };
         if b.deposed_until.is_some() {
-            // Whoever asked hears of the end of this leadership.
+            // A deposed leader drops the write. The requester finds out when this leadership ends.
             return Ok(());
         }
         let zxid = next_zxid(b.last, standalone).ok_or_else(|| {
@@ -304,7 +309,8 @@ impl Leading {
             Prepared::Noted(body) => body,
             Prepared::UnlistedClose => {
                 b.awaits_close = true;
-                // Apache reads the count of the list unless its own setting says that there is none.
+                // Write an empty list rather than none: Apache expects a list length here unless its own configuration
+                // disables the list.
                 TxnBody::CloseSession {
                     paths: Some(Vec::new()),
                 }
@@ -342,7 +348,8 @@ impl Leading {
                 };
                 out.push(Output::ToLink { link: *id, packet });
                 link.lag.sent(zxid, now.mono, spacing_ms);
-                // While it takes over the history, initLimit bounds it.
+                // Start the `syncLimit` timer for the acknowledgement only on serving links. During synchronization,
+                // `initLimit` applies.
                 if link.state == LinkState::Serving {
                     link.oldest_unacked.get_or_insert((zxid, now.mono));
                 }
@@ -360,7 +367,8 @@ impl Leading {
         self.roll_over_if_due(zxid, local, now, out)
     }
 
-    /// A voter has `zxid`, and so all before it, on disk.
+    /// Records that the voter `sid` has all transactions up to `zxid` on disk, and commits the proposals that now have
+    /// a quorum.
     pub(super) fn acked(
         &mut self,
         sid: Sid,
@@ -403,7 +411,8 @@ impl Leading {
                 "{zxid} is committed after {}",
                 b.committed
             );
-            // Before the commit: the replies on a connection are in the order of its requests.
+            // Run the waiters that this commit confirms before applying it, so that each connection's replies stay in
+            // request order.
             while let Some(waiter) = self.confirmations.confirmed_by(zxid) {
                 waiter.run(b, local, now, out);
             }
@@ -425,7 +434,7 @@ impl Leading {
                 b.expiring.remove(&entry.txn.header.session);
             }
             if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
-                // Its client hears of it only now, however long this took.
+                // Restart the session timeout: the client learns of its session only now, however long the commit took.
                 let session = entry.txn.header.session;
                 b.sessions.touch(session, timeout_ms, now.mono);
             }
@@ -452,8 +461,8 @@ impl Leading {
         self.continue_transfer(local, out)
     }
 
-    /// Whether a reconfiguration made another the leader. Who asks for something from then on hears of
-    /// the end of this leadership, and asks the next leader: what this one said might not be known to that.
+    /// Whether this leader must not answer requests, because it is not established yet or a reconfiguration has deposed
+    /// it. The next leader might not know what a deposed leader answered, so requesters must retry there.
     pub(super) fn serves_nobody(&self) -> bool {
         let Stage::Broadcast(b) = &self.stage else {
             return true;
@@ -461,7 +470,8 @@ impl Leading {
         b.deposed_until.is_some()
     }
 
-    /// Answers a sync when the leadership is confirmed and all earlier proposals are committed.
+    /// Starts a sync without going through the backlog. It is answered once the leadership is confirmed and all earlier
+    /// proposals are committed.
     pub(super) fn sync_now(
         &mut self,
         who: Syncing,
@@ -475,10 +485,10 @@ impl Leading {
     }
 }
 
-/// The zxid for the transaction after `last`; `None` when the epoch is used up.
+/// Returns the zxid that follows `last`; `None` if the epoch's counter is exhausted.
 fn next_zxid(last: Zxid, standalone: bool) -> Option<Zxid> {
     match last.next() {
-        // Nobody has to agree to a new epoch when there is nobody else.
+        // A standalone server needs no quorum to start a new epoch.
         None if standalone => Some(Zxid::new(Epoch(last.epoch().0 + 1), 1)),
         next => next,
     }
@@ -488,7 +498,7 @@ fn answer_sync(who: Syncing, b: &mut Broadcast, local: &mut Local, now: Now, out
     match who {
         Syncing::Client(conn) => local.clients.synced(&local.db, conn, out),
         Syncing::Session(who) => {
-            // Its client hears of it only now.
+            // Restart the session timeout, because the client receives its connect response only now.
             let is_alive = b.sessions.touch(who.session, who.timeout_ms, now.mono)
                 || local
                     .local_sessions

@@ -1,12 +1,14 @@
-//! Whose data is right when that of a server differs: that of a quorum.
+//! Digest comparison: when a server's tree diverges, finds the correct digest by quorum so that the others can repair
+//! themselves.
 //!
 //! ```text
-//! learner --DIFFERS--> leader --ASK--> all learners that know this --DIGEST--> leader
-//!                      leader --OUTVOTED--> learners that have another tree than a quorum
+//! learner --DIFFERS--> leader --ASK--> all learners that support it --DIGEST--> leader
+//!                      leader --OUTVOTED--> learners whose digest differs from the quorum's
 //! ```
-//! Everybody is asked between the same two transactions, so the trees have to be the same. Who is outvoted serves
-//! nobody until a leader's state has replaced its own; a leader transfers the leadership first. Without a quorum that
-//! agrees nothing is done: nobody can tell who is right.
+//!
+//! All servers are queried between the same two transactions, so their trees must be equal. An outvoted server stops
+//! serving until a leader's snapshot has replaced its state; an outvoted leader transfers the leadership first. If no
+//! quorum agrees on a digest, no server is repaired, because the correct state is unknown.
 
 use std::collections::BTreeMap;
 
@@ -20,21 +22,21 @@ use crate::local::Local;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
-/// One round of questions.
+/// One round of collecting and comparing the servers' tree digests.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    /// The last transaction when everybody was asked.
+    /// The last applied zxid when the digests were requested. Digests for any other zxid are ignored.
     zxid: Zxid,
-    /// Until then answers count, and no other round begins.
+    /// The deadline of this comparison. No new comparison starts before it.
     until: Mono,
-    /// The digest that each server has.
+    /// The tree digest that each server has reported.
     digests: BTreeMap<Sid, u64>,
-    /// Whether it is known who is right, or said that nobody can tell.
+    /// Whether a quorum has agreed on a digest, or the lack of agreement has been reported.
     is_over: bool,
 }
 
 impl Comparison {
-    /// The digest that a quorum of the voters has.
+    /// Returns the digest that a quorum of voters has reported, if any.
     fn right(&self, local: &Local) -> Option<u64> {
         let with = |digest: u64| {
             let same = self.digests.iter().filter(move |(_, d)| **d == digest);
@@ -46,7 +48,8 @@ impl Comparison {
 }
 
 impl Leading {
-    /// Asks everybody for the digest of its tree, unless that was done just before.
+    /// Requests the tree digest of every learner that supports comparison, unless a comparison started within the last
+    /// `syncLimit` ticks.
     pub(super) fn compare(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         let under_way = self.comparison.as_ref().is_some_and(|c| now.mono < c.until);
         if under_way || self.standalone || self.stage.broadcast().is_none() {
@@ -66,7 +69,7 @@ impl Leading {
         });
     }
 
-    /// A learner says something about its tree.
+    /// Handles a learner's report of a digest mismatch, or its reply to a digest request.
     pub(super) fn comparison_packet(
         &mut self,
         id: LinkId,
@@ -90,7 +93,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Once a quorum has the same tree, whoever has another one is informed.
+    /// Once a quorum agrees on a digest, notifies every server that reported a different one.
     fn judge(&mut self, local: &mut Local, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         let Some(comparison) = &mut self.comparison else {
             return Ok(());
@@ -114,7 +117,7 @@ impl Leading {
         Ok(())
     }
 
-    /// A quorum has another tree than this leader: one of it leads on.
+    /// Handles a quorum disagreeing with this leader's own digest: transfers the leadership to a voter of that quorum.
     fn outvoted(&mut self, local: &mut Local, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         local.is_outvoted(out);
         let agree = |c: &Comparison| c.digests.keys().copied().collect::<Vec<_>>();
@@ -133,7 +136,7 @@ impl Leading {
             })
     }
 
-    /// Says it when time is over and nobody can tell who is right.
+    /// Reports a digest comparison that has reached its deadline without a quorum agreeing.
     pub(super) fn end_comparison(&mut self, now: Now, out: &mut Outputs) {
         if let Some(comparison) = &mut self.comparison
             && comparison.until <= now.mono

@@ -1,9 +1,9 @@
 //! Leadership confirmation: proves that no later epoch was established when a request arrived.
 //!
-//! This is Raft's ReadIndex. The leader sends a numbered PING, a probe, after the request has arrived. A follower that
-//! answers has not promised a later epoch, and a later leader needs the promise of at least one member of any quorum.
-//! One round is in flight at a time, and the requests that arrive meanwhile share the next. The commit of a later
-//! proposal proves the same. No clock is involved.
+//! This is Raft's ReadIndex. After the request arrives, the leader sends a numbered PING, called a probe. A follower
+//! that answers has not accepted a later epoch, and a later leader needs at least one member of every quorum to accept
+//! its epoch. One round of probes is in flight at a time, and requests that arrive meanwhile share the next round. The
+//! commit of a later proposal is equivalent proof. No clock is involved.
 
 use std::collections::VecDeque;
 
@@ -18,22 +18,22 @@ use crate::local::Local;
 use crate::time::Now;
 use crate::zab::Renewer;
 
-/// The action that waits for a confirmation.
+/// An action that may run only after a quorum has confirmed the leadership.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Confirmed {
-    /// A sync, which then waits for the commit of all earlier proposals.
+    /// A sync. After the confirmation, it also waits for all earlier proposals to commit.
     Sync(Syncing),
-    /// A lease renewal.
+    /// A renewal of session leases. `all_alive` is true if every touched session still exists.
     Renewal { renewer: Renewer, all_alive: bool },
-    /// The rejection of a learner whose data is from a later epoch.
+    /// The rejection of a learner whose data is from a later epoch than the leader's.
     ForeignHistory(LinkId),
 }
 
 #[derive(Debug)]
 pub(super) struct Waiter {
-    /// The first round that starts after its arrival.
+    /// The first probe round that starts after this waiter was queued.
     round: u64,
-    /// The last proposal at its arrival.
+    /// The zxid of the last proposal when this waiter was queued.
     after: Zxid,
     action: Confirmed,
 }
@@ -51,30 +51,32 @@ impl Waiter {
     }
 }
 
-/// The rounds of one leadership.
+/// The leader's probe rounds and the actions that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// The last round that was started. Invariant: `confirmed` or `confirmed + 1`.
+    /// The last probe round that was started. Invariant: equal to `confirmed` or `confirmed + 1`.
     started: u64,
-    /// The last round that a quorum has answered.
+    /// The last probe round that a quorum has answered.
     confirmed: u64,
-    /// In order of arrival, which is also the order of their rounds and of the replies on each link.
+    /// The waiting actions in order of arrival, which is also the order of their rounds and of the replies on each
+    /// link.
     waiters: VecDeque<Waiter>,
 }
 
 impl Confirmations {
-    /// The number of syncs among the waiters.
+    /// Returns the number of syncs that wait for a leadership confirmation.
     pub(super) fn syncs_len(&self) -> u64 {
         let is_sync = |waiter: &&Waiter| matches!(waiter.action, Confirmed::Sync(_));
         self.waiters.iter().filter(is_sync).count() as u64
     }
 
-    /// Takes the oldest waiter if it arrived before `zxid` was proposed, which a quorum has now acknowledged.
+    /// Removes and returns the oldest waiter if it was queued before `zxid` was proposed. The quorum that acknowledged
+    /// `zxid` has then confirmed the leadership for it.
     pub(super) fn confirmed_by(&mut self, zxid: Zxid) -> Option<Waiter> {
         self.waiters.pop_front_if(|waiter| waiter.after < zxid)
     }
 
-    /// Sends the probe of the round in flight, if there is one, to a follower.
+    /// Sends a probe on `link` if a round is in flight and the link belongs to a serving follower.
     pub(super) fn probe(&self, id: LinkId, link: &Link, out: &mut Outputs) {
         if self.started > self.confirmed && link.is_serving() && !link.observer {
             let packet = Packet::Ping {
@@ -86,8 +88,8 @@ impl Confirmations {
 }
 
 impl Leading {
-    /// Runs `action` once the leadership is confirmed. The learner on the link `from` sent the request, so it followed
-    /// this leader after the request was made, and counts without a probe.
+    /// Runs `action` once the leadership is confirmed. A follower that sent the request on the link `from` can count
+    /// without a probe, because it still followed this leader after the request was made.
     pub(super) fn confirm(
         &mut self,
         action: Confirmed,
@@ -121,7 +123,7 @@ impl Leading {
         }
     }
 
-    /// A learner has answered the probe of `round`.
+    /// Records that the learner on link `id` has answered the probe of `round`.
     pub(super) fn probe_answered(
         &mut self,
         id: LinkId,
@@ -137,7 +139,8 @@ impl Leading {
         self.advance_confirmations(local, now, out);
     }
 
-    /// Completes the round in flight if a quorum has answered it, and starts the next one if a request waits for it.
+    /// Completes the probe round in flight if a quorum has answered it, and starts the next round if any action is
+    /// waiting.
     pub(super) fn advance_confirmations(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         while !self.serves_nobody() {
             let Confirmations {
@@ -166,7 +169,7 @@ impl Leading {
         }
     }
 
-    /// Whether this server and the serving followers for which `counts` is true are a quorum.
+    /// Whether this server and the serving followers for which `counts` returns true are a quorum.
     fn has_quorum(&self, local: &Local, counts: impl Fn(LinkId, &Link) -> bool) -> bool {
         let follows = |sid: Sid| {
             let mut links = self.links.iter();

@@ -1,7 +1,7 @@
-//! Deletes containers, and nodes whose time to live is over (`ContainerManager`).
+//! Deletes empty container nodes and expired TTL nodes (Apache's `ContainerManager`).
 //!
-//! Once per interval the tree is searched for nodes that have served; they are deleted one by one, at a
-//! rate, each looked at again, and under the writes that are on their way, when its turn comes.
+//! The leader scans for candidates once per check interval and deletes them one at a time, at a limited rate. Just
+//! before its deletion, each candidate is checked again, taking uncommitted writes into account.
 
 use std::collections::VecDeque;
 
@@ -16,21 +16,21 @@ use crate::time::{Mono, Now};
 
 const MINUTE_MS: u64 = 60_000;
 
-/// Nodes that one input examines at most.
+/// Maximum number of nodes that the scan examines per input.
 const SEARCHED_AT_ONCE: usize = 1024;
 
-/// When to search, and what was found.
+/// The state of the periodic scan for container and TTL nodes to delete.
 #[derive(Debug)]
 pub(super) struct ContainerManager {
     search_at: Mono,
-    /// The path at which the search in progress continues.
+    /// The path at which the scan resumes; `None` if no scan is in progress.
     cursor: Option<String>,
     found: VecDeque<String>,
     delete_at: Mono,
 }
 
 impl ContainerManager {
-    /// The first search is one interval away.
+    /// Creates a manager whose first scan starts one check interval after `now`.
     pub(super) fn new(kinds: &NodeKinds, now: Mono) -> Self {
         Self {
             search_at: now.plus(interval_ms(kinds)),
@@ -40,7 +40,7 @@ impl ContainerManager {
         }
     }
 
-    /// When there is something to do.
+    /// Returns the time of the next scan step or deletion.
     pub(super) fn deadline(&self) -> Mono {
         if self.found.is_empty() && self.cursor.is_none() {
             self.search_at
@@ -49,7 +49,8 @@ impl ContainerManager {
         }
     }
 
-    /// Continues the search, or begins one, once the nodes that were found so far are handled.
+    /// Scans the next batch of nodes, starting a new scan if one is due. Does nothing while earlier candidates await
+    /// deletion.
     fn search(&mut self, db: &Database, kinds: &NodeKinds, now: Now) {
         if !self.found.is_empty() {
             return;
@@ -73,7 +74,7 @@ impl ContainerManager {
         self.cursor = paths.next();
     }
 
-    /// A node whose turn it is.
+    /// Returns the next candidate for deletion, if the rate limit allows one now.
     fn next(&mut self, kinds: &NodeKinds, now: Now) -> Option<String> {
         if self.delete_at > now.mono {
             return None;
@@ -89,14 +90,14 @@ fn interval_ms(kinds: &NodeKinds) -> u64 {
     kinds.container_check_interval_ms.max(1)
 }
 
-/// Whether nothing needs this node any more.
+/// Whether a node may be deleted: it has no children, and is a used (or long unused) container or an expired TTL node.
 fn has_served(stat: &StatPersisted, children: i32, kinds: &NodeKinds, wall_ms: i64) -> bool {
     if children > 0 {
         return false;
     }
     let age_ms = wall_ms.saturating_sub(stat.mtime);
     if stat.ephemeral_owner == container_owner() {
-        // One that never had a child may be about to get its first.
+        // Keep a container that never had a child, unless it is too old: its first child may be about to be created.
         return stat.cversion > 0
             || kinds
                 .container_never_used_max_ms
@@ -107,7 +108,7 @@ fn has_served(stat: &StatPersisted, children: i32, kinds: &NodeKinds, wall_ms: i
 }
 
 impl Leading {
-    /// Deletes the containers and nodes with a time to live whose turn it is.
+    /// Advances the scan for empty containers and expired TTL nodes, and proposes the deletions that are due.
     pub(super) fn cleanup(
         &mut self,
         local: &mut Local,

@@ -1,5 +1,5 @@
-//! Discovery: FOLLOWERINFO .. ACKEPOCH; a quorum promises one epoch (`Leader.getEpochToPropose`,
-//! `Leader.waitForEpochAck`).
+//! The leader's discovery phase, from FOLLOWERINFO to ACKEPOCH, in which a quorum accepts a new epoch (Apache's
+//! `Leader.getEpochToPropose` and `Leader.waitForEpochAck`).
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
 
 impl Leading {
-    /// A learner introduces itself.
+    /// Handles FOLLOWERINFO or OBSERVERINFO, the first packet from a learner. An error closes the link.
     pub(super) fn learner_info(
         &mut self,
         id: LinkId,
@@ -54,7 +54,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Gives up the leadership when a quorum has a newer history: the next election finds whoever has most.
+    /// Steps down if so many voters have a newer history that this leader cannot reach a quorum. The next election then
+    /// finds the newest history.
     pub(super) fn check_history(&self, local: &Local) -> Result<(), RoleOver> {
         if let Stage::EpochAcks(acks) = &self.stage
             && acks.are_impossible(&local.ensemble)
@@ -64,7 +65,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Gives up the leadership when a voter insists that it has promised a later epoch.
+    /// Steps down if a voter repeatedly reports an accepted epoch above this leader's, so that it can rejoin in a later
+    /// epoch.
     pub(super) fn check_promise(
         &mut self,
         info: &LearnerInfo,
@@ -75,7 +77,8 @@ impl Leading {
         let Some(epoch) = self.epoch().filter(|epoch| promised > *epoch) else {
             return Ok(());
         };
-        // A server that does not name its current epoch may run on a restored backup, whose vote would win.
+        // A server without an instance id does not report its current epoch, so a large epoch jump may mean that it
+        // runs on a restored backup. Do not step down for it: its vote would win the next election.
         let may_be_restored = info.instance.is_none()
             && promised.leaps_from(epoch)
             && !local.cfg.bugs.restored_overrides_quorum();
@@ -93,7 +96,8 @@ impl Leading {
         Err(RoleOver(why))
     }
 
-    /// Counts a promise, this server's own when `learner` is `None`; a quorum fixes the epoch.
+    /// Counts a learner, or this server if `learner` is `None`, towards the quorum that chooses the new epoch. With a
+    /// quorum, writes that epoch to `acceptedEpoch`.
     pub(super) fn promise(
         &mut self,
         local: &mut Local,
@@ -121,7 +125,7 @@ impl Leading {
         local.accept_epoch(epoch, Some(After::EpochPromised(epoch)), out);
     }
 
-    /// This server's own promise is durable: the epoch may be sent.
+    /// Sends LEADERINFO to the waiting learners, now that the new epoch is durable in this server's `acceptedEpoch`.
     pub(super) fn epoch_promised(
         &mut self,
         epoch: Epoch,
@@ -156,7 +160,8 @@ impl Leading {
         }
     }
 
-    /// A learner acknowledges the epoch; one with a newer history must not be led by this server.
+    /// Handles ACKEPOCH. During discovery, rejects a learner whose history is newer than the leader's, unless it is a
+    /// joining member. After discovery, starts synchronizing the learner.
     pub(super) fn ack_epoch(
         &mut self,
         id: LinkId,
@@ -182,7 +187,8 @@ impl Leading {
                     self.history_at_start
                 ));
             }
-            // A restored history replaces the ensemble's only if a quorum has been restored or emptied.
+            // A leader restored from a backup counts only restored or empty voters, so a backup replaces the ensemble's
+            // history only if a quorum was restored or emptied.
             let keeps_old_history = local.restored.is_some_and(|restored| {
                 last_zxid != Zxid::ZERO && last_zxid.epoch() != restored.epoch
             });
@@ -197,8 +203,8 @@ impl Leading {
         Ok(())
     }
 
-    /// The members from a file have version 0. If wanted, the first leader gives them one of their own,
-    /// so that they win over whatever a joiner has in its file (ZOOKEEPER-1783).
+    /// Gives the initial config, which has version 0, a version from `epoch` if `first_version` is set. That config
+    /// then takes precedence over the config file of any joining server (ZOOKEEPER-1783).
     fn first_config(&self, epoch: Epoch, local: &mut Local, out: &mut Outputs) {
         let known = local.ensemble.committed();
         let established = known.version != 0 || local.ensemble.proposed().is_some();
@@ -209,8 +215,8 @@ impl Leading {
         }
     }
 
-    /// With a quorum of acknowledgements, the epoch begins: here on disk, and for the learners by
-    /// synchronization.
+    /// Starts the synchronization phase once a quorum has sent ACKEPOCH: writes `currentEpoch` and synchronizes the
+    /// waiting learners.
     fn check_epoch_acks(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         let Stage::EpochAcks(acks) = &self.stage else {
             return;
@@ -243,7 +249,7 @@ impl Leading {
     }
 }
 
-/// Whether somebody can have promised this epoch when the present one is `known`.
+/// Whether a server can plausibly have accepted the epoch `promised`, given that the latest known epoch is `known`.
 pub(super) fn is_plausible(promised: Epoch, known: Epoch) -> bool {
     promised.0 <= known.0.saturating_add(EPOCH_LEAP_MAX)
 }

@@ -1,15 +1,15 @@
-//! Acknowledgements of the epoch, and who of those has more than the leader.
+//! Counts ACKEPOCH packets and tracks which voters have a newer history than the leader.
 //!
-//! A voter with a newer history must not be led: what it has more may be committed. A server that is to
-//! get its vote only by a config that this leader has proposed and not committed may have more, too, and
-//! be needed for a quorum of that config, while those who have not heard of it cannot elect it. What it
-//! has more was never committed, and may be cut,
-//! - by a quorum of the config in force: this leader was elected by one, none of which has more;
-//! - by a quorum of the proposed one, if the voters of that one that have no more than this leader leave
-//!   no quorum of others, or if so many voters of the config in force lack the proposed one that it
-//!   cannot have come into force.
+//! The leader must not count a voter with a newer history, because its extra transactions may be committed. Joining
+//! members, which are voters only in the leader's proposed config, are an exception. Such a member may have a newer
+//! history and be needed for a quorum of the proposed config, while servers that have not seen that config cannot elect
+//! it. Its extra transactions may be truncated if neither config can have committed them:
 //!
-//! (Apache's leader refuses it in any case, and such an ensemble stands still.)
+//! - The committed config cannot have, because a quorum of it has no newer history than this leader.
+//! - The proposed config cannot have if its voters with no newer history leave no quorum among the rest, or if so many
+//!   voters of the committed config lack the reconfiguration that it cannot have taken effect.
+//!
+//! Apache's leader always rejects such a member, so its ensemble stalls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,20 +17,20 @@ use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::ensemble::Ensemble;
 
-/// What was acknowledged so far.
+/// The ACKEPOCH packets received so far, grouped by how each sender's history compares with the leader's.
 #[derive(Debug)]
 pub(super) struct EpochAcks {
     pub(super) epoch: Epoch,
-    /// The end of the history of each voter that has no more than this leader.
+    /// The last zxid of each voter whose history is not newer than the leader's.
     in_sync: BTreeMap<Sid, Zxid>,
-    /// Those of the config to come that have more.
+    /// Joining members (voters only in the proposed config) whose history is newer than the leader's.
     ahead: BTreeSet<Sid>,
-    /// Those of the config in force that have more.
+    /// Servers other than joining members whose history is newer than the leader's.
     newer: BTreeSet<Sid>,
 }
 
 impl EpochAcks {
-    /// Begins with the leader's own.
+    /// Creates a tally that contains only the leader's own acknowledgement.
     pub(super) fn new(epoch: Epoch, me: Sid, last_logged: Zxid) -> Self {
         Self {
             epoch,
@@ -40,12 +40,13 @@ impl EpochAcks {
         }
     }
 
-    /// A voter that has no more than this leader.
+    /// Records a voter whose history ends at `last` and is not newer than the leader's.
     pub(super) fn in_sync(&mut self, sid: Sid, last: Zxid) {
         self.in_sync.insert(sid, last);
     }
 
-    /// One that has more. False when it must not be led by this leader.
+    /// Records a server whose history is newer than the leader's. Returns false if the leader must reject it, that is,
+    /// unless it is a joining member.
     pub(super) fn ahead(&mut self, sid: Sid, ensemble: &Ensemble) -> bool {
         let joining = ensemble.is_voter(sid) && !ensemble.votes_now(sid);
         if joining {
@@ -56,14 +57,14 @@ impl EpochAcks {
         joining
     }
 
-    /// Whether so many have more that no quorum is left for this leader. Whoever comes back before it is missed
-    /// is taken for the leader that it was, with whatever its disk has.
+    /// Whether so many voters have a newer history that the rest cannot form a quorum. This can happen when a leader
+    /// restarts with an older disk before its followers notice, so that their votes still name it.
     pub(super) fn are_impossible(&self, ensemble: &Ensemble) -> bool {
         let others = ensemble.voters().filter(|sid| !self.newer.contains(sid));
         !self.newer.is_empty() && !ensemble.is_quorum(others)
     }
 
-    /// Whether a quorum of every config that counts has acknowledged.
+    /// Whether a quorum of the committed config, and of the proposed config if any, has acknowledged the epoch.
     pub(super) fn are_enough(&self, ensemble: &Ensemble) -> bool {
         let in_sync = self.in_sync.keys().copied();
         if self.may_have_committed_more(ensemble) {
@@ -72,7 +73,7 @@ impl EpochAcks {
         ensemble.is_quorum(in_sync.chain(self.ahead.iter().copied()))
     }
 
-    /// Whether something that this leader does not have may have been committed by the proposed config.
+    /// Whether a quorum of the proposed config may have committed transactions that this leader lacks.
     fn may_have_committed_more(&self, ensemble: &Ensemble) -> bool {
         let Some(proposed) = ensemble.proposed() else {
             return true;
@@ -93,7 +94,8 @@ mod tests {
     use crate::bugs::Bugs;
     use crate::ensemble::tests::members;
 
-    /// Server 3 leads, its history ends at 9, and it has logged at 7 that 2 gets a vote.
+    /// Checks `has_quorum` for leader 3, whose history ends at zxid 9 and which logged a reconfiguration from `now` to
+    /// `next` at zxid 7. Joining member 2 has a newer history; `in_sync` lists (id, last zxid) of other voters.
     #[track_caller]
     fn check(now: &[i64], next: &[i64], in_sync: &[(i64, i64)], expected: bool) {
         let mut ensemble = Ensemble::new(members(now, 1), Sid(3), Bugs::default());
@@ -121,17 +123,18 @@ mod tests {
 
     #[test]
     fn a_joining_voter_that_has_more_counts_only_if_nothing_of_that_can_be_committed() {
-        // Not without a quorum of the config in force.
+        // The joining member cannot make up for a missing quorum of the committed config.
         check(&[1, 3], &[2, 3], &[], false);
         check(&[1, 3], &[2, 3], &[(1, 7)], true);
         check(&[3], &[2, 3], &[], true);
-        // 2 and 4 may have gone on without 3, if 1 or 5 had heard of the config that lets them.
+        // Servers 2 and 4 may have committed without leader 3, if server 1 or 5 logged the reconfiguration that adds
+        // them.
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (5, 5)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6), (5, 5)], true);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (4, 8)], true);
-        // Where enough others are in sync, nobody asks the joining voter.
+        // The joining member is not needed if the in-sync voters are a quorum of both configs.
         check(&[1, 3], &[1, 2, 3], &[(1, 7)], true);
     }
 }

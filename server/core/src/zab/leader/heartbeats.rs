@@ -1,4 +1,5 @@
-//! Heartbeats between a leader and Quorate learners. They detect failures early; no guarantee depends on them.
+//! Heartbeats between a leader and its Quorate learners. They only speed up failure detection; no guarantee depends on
+//! them.
 
 use super::link::LinkState;
 use super::{Leading, RoleOver};
@@ -7,7 +8,7 @@ use crate::local::Local;
 use crate::time::Now;
 
 impl Leading {
-    /// Something came from a learner, whatever it is.
+    /// Restarts the timeouts of the link `id` because data of any kind has arrived on it.
     pub(crate) fn hears(&mut self, id: LinkId, local: &Local, now: Now) {
         if let Some(link) = self.links.get_mut(&id) {
             let limit = if link.state == LinkState::Serving {
@@ -21,7 +22,7 @@ impl Leading {
         }
     }
 
-    /// Says that this leader is there, and gives up on learners that are lost.
+    /// Sends heartbeats to the learners, and drops those whose heartbeat timeout has expired.
     pub(super) fn beat(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
         self.beat_at = local.awake.next_turn();
         let mut lost = Vec::new();

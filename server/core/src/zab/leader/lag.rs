@@ -1,7 +1,8 @@
-//! How far a learner is behind its leader.
+//! Measures the replication lag of a learner, for status and metrics.
 //!
-//! A follower acknowledges what it has on disk. An observer acknowledges nothing, but answers each PING
-//! behind what it was sent before: the answer tells what it has received, and how late that is.
+//! A follower's lag follows from its acknowledgements. An observer sends none, but it answers each PING only after
+//! receiving everything sent before it. The reply therefore shows which transactions the observer has, and with what
+//! delay.
 
 use std::collections::VecDeque;
 
@@ -9,50 +10,51 @@ use zk_wire::Zxid;
 
 use crate::time::Mono;
 
-/// Moments that are remembered at most, of each kind: more than come within `syncLimit`, after which a
-/// learner that is silent loses its connection.
+/// Maximum number of proposal send times, and of unanswered PINGs, kept per learner. Fewer accumulate within
+/// `syncLimit`, after which a silent learner is disconnected.
 const NOTES_MAX: usize = 64;
 
-/// A PING that is not answered.
+/// A PING that the learner has not answered yet.
 #[derive(Debug, Clone, Copy)]
 struct Asked {
-    /// What it carries, and its answer with it.
+    /// The zxid in the PING, which the reply echoes.
     carries: Zxid,
-    /// The last that was sent before it.
+    /// The last transaction sent to the learner before this PING.
     behind: Zxid,
     at: Mono,
 }
 
-/// What one learner has, as far as its leader can tell.
+/// Tracks how far one learner lags behind the leader.
 #[derive(Debug)]
 pub(crate) struct Lag {
     connected_at: Mono,
-    /// It has everything up to here.
+    /// The learner is known to have all transactions up to this zxid.
     confirmed: Zxid,
-    /// What it will have when it acknowledges NEWLEADER.
+    /// The last zxid that the learner will have once it acknowledges NEWLEADER.
     in_sync: Zxid,
-    /// When some of the proposals were sent that it has not acknowledged, oldest first.
+    /// The send times of a sample of the unacknowledged proposals, oldest first.
     notes: VecDeque<(Zxid, Mono)>,
-    /// The last proposal that it was sent.
+    /// The zxid and send time of the last proposal sent to the learner.
     newest: Option<(Zxid, Mono)>,
     pings: VecDeque<Asked>,
-    /// How late the last answer was, ms, and how many transactions had followed its PING.
+    /// The round-trip time of an observer's last answered PING in ms, and the number of transactions sent in that time.
     late: (u64, u64),
 }
 
-/// How far a learner is behind.
+/// A learner's replication lag at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Behind {
-    /// Transactions.
+    /// The number of transactions that the learner is missing.
     pub(crate) txns: u64,
-    /// How late it was when it was heard last, ms.
+    /// The delay of an observer's last PING reply, in ms; 0 for followers and for observers that have every
+    /// transaction.
     pub(crate) late_ms: u64,
-    /// When the oldest was sent that it has not confirmed, where that is known.
+    /// The send time of the oldest proposal or overdue PING that the learner has not confirmed, if known.
     pub(crate) since: Option<Mono>,
 }
 
 impl Lag {
-    /// Of a learner that connects now.
+    /// Creates the tracker for a learner that connects at `now`.
     pub(crate) fn new(now: Mono) -> Self {
         Self {
             connected_at: now,
@@ -65,19 +67,20 @@ impl Lag {
         }
     }
 
-    /// It is sent what it lacks behind `has`, up to `through`.
+    /// Records the start of synchronization: the learner's history ends at `has`, and it is sent everything up to
+    /// `through`.
     pub(crate) fn sync_sent(&mut self, has: Zxid, through: Zxid) {
         self.confirmed = has;
         self.in_sync = through;
     }
 
-    /// It has all of that.
+    /// Records that the learner has acknowledged NEWLEADER, and so has everything sent during synchronization.
     pub(crate) fn sync_done(&mut self) {
         self.confirmed = self.in_sync;
         self.forget_notes();
     }
 
-    /// A proposal was sent; one in `spacing_ms` is remembered.
+    /// Records that the proposal `zxid` was sent. At most one send time per `spacing_ms` is sampled.
     pub(crate) fn sent(&mut self, zxid: Zxid, now: Mono, spacing_ms: u64) {
         self.newest = Some((zxid, now));
         let due = self
@@ -89,7 +92,7 @@ impl Lag {
         }
     }
 
-    /// It has everything up to `zxid` on disk.
+    /// Records that the follower has all transactions up to `zxid` on disk.
     pub(crate) fn acked(&mut self, zxid: Zxid) {
         self.confirmed = self.confirmed.max(zxid);
         self.forget_notes();
@@ -109,7 +112,7 @@ impl Lag {
         }
     }
 
-    /// A PING was sent that carries `carries`, behind everything up to `behind`.
+    /// Records that a PING with `zxid` was sent after all transactions up to `last_sent`.
     pub(crate) fn pinged(&mut self, carries: Zxid, behind: Zxid, now: Mono) {
         if self.pings.len() < NOTES_MAX {
             self.pings.push_back(Asked {
@@ -120,8 +123,7 @@ impl Lag {
         }
     }
 
-    /// A PING was answered by a learner that does not acknowledge, while `last` was the last that it
-    /// was sent.
+    /// Records an observer's reply to the PING with `zxid`. `last` is the last transaction sent to the observer so far.
     pub(crate) fn answered(&mut self, carries: Zxid, last: Zxid, now: Mono) {
         let Some(ping) = self.take_ping(carries) else {
             return;
@@ -132,18 +134,19 @@ impl Lag {
         self.late = if txns == 0 { (0, 0) } else { (late_ms, txns) };
     }
 
-    /// A PING was answered by a learner that acknowledges.
+    /// Records a follower's reply to the PING with `zxid`.
     pub(crate) fn heard(&mut self, carries: Zxid) {
         self.take_ping(carries);
     }
 
-    /// Answers come in the order of the PINGs. One that fits none says nothing.
+    /// Removes and returns the pending PING with `zxid`, and drops all older ones because replies arrive in order.
+    /// Returns `None` if no PING matches.
     fn take_ping(&mut self, carries: Zxid) -> Option<Asked> {
         let at = self.pings.iter().position(|p| p.carries == carries)?;
         self.pings.drain(..=at).next_back()
     }
 
-    /// How far it is behind `last` while it is synchronized.
+    /// Returns the lag behind the leader's zxid `last` for a learner that is still synchronizing.
     pub(crate) fn in_sync(&self, last: Zxid) -> Behind {
         Behind {
             txns: distance(self.confirmed, last),
@@ -152,7 +155,7 @@ impl Lag {
         }
     }
 
-    /// How far a follower is behind `last`, the last proposal.
+    /// Returns a follower's lag behind `last`, the zxid of the last proposal.
     pub(crate) fn of_follower(&self, last: Zxid) -> Behind {
         let oldest = self.notes.front().map(|(_, at)| *at);
         let since = [oldest, self.overdue()].into_iter().flatten().min();
@@ -163,27 +166,30 @@ impl Lag {
         }
     }
 
-    /// How far an observer is behind `last`, the last that was committed.
+    /// Returns an observer's lag behind `last`, the last committed zxid.
     pub(crate) fn of_observer(&self, last: Zxid) -> Behind {
         let since = self.overdue();
         let txns = distance(self.confirmed, last);
         let (late_ms, late_txns) = if txns == 0 { (0, 0) } else { self.late };
         Behind {
-            // What followed the last PING on its way to it is not known to be missing there.
+            // Unless a reply is overdue, report the lag at the last PING reply: the observer may already have the later
+            // transactions.
             txns: if since.is_some() { txns } else { late_txns },
             late_ms,
             since,
         }
     }
 
-    /// Since when an answer is missing. One PING may be under way.
+    /// Returns the send time of the oldest unanswered PING, if more than one is unanswered. A single PING may just be
+    /// in flight.
     fn overdue(&self) -> Option<Mono> {
         let oldest = self.pings.front().filter(|_| self.pings.len() > 1);
         oldest.map(|ping| ping.at)
     }
 }
 
-/// How many transactions follow `from` up to `to`, as far as that is known: of earlier epochs it is not.
+/// Returns the number of transactions after `from` up to `to`. Counts only those in the epoch of `to`, because the
+/// length of earlier epochs is unknown.
 fn distance(from: Zxid, to: Zxid) -> u64 {
     let known_from = if from.epoch() == to.epoch() {
         from.counter()
@@ -211,7 +217,7 @@ mod tests {
         Mono::from_ms(ms)
     }
 
-    /// In sync at transaction 10.
+    /// Returns the tracker of a learner that has been synchronized up to transaction 10.
     fn in_sync() -> Lag {
         let mut lag = Lag::new(ms(0));
         lag.sync_sent(z(4), z(10));

@@ -1,9 +1,9 @@
-//! Voters that have promised a later epoch than the one that is led.
+//! Detects voters that have accepted a later epoch than the leader's.
 //!
-//! A server that tried to lead and failed after its promise may not follow the lower epoch that
-//! others established meanwhile: only a new epoch above its promise brings its vote back. (With
-//! Apache it stays out until some other cause makes an election.) Since the quorum port believes
-//! whoever connects, one such message must not depose a leader: the voter has to insist.
+//! A server that accepted an epoch in a failed attempt to lead cannot follow a lower epoch that the others established
+//! meanwhile. It can rejoin only in a new, higher epoch, so the leader steps down. (With Apache, it stays out until
+//! something else causes an election.) The quorum port may be unauthenticated, so a single message must not depose a
+//! leader: the voter has to report the same epoch repeatedly.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,23 @@ use zk_wire::{Epoch, Sid};
 
 use crate::time::Mono;
 
-/// How often a voter must come back with the same promise.
+/// The number of times that a voter must report the same later epoch before the leader steps down.
 const TRIES: u32 = 3;
-/// And for how many ticks at least.
+/// Minimum number of ticks over which a voter must keep reporting the same later epoch.
 const TICKS: u64 = 2;
-/// An epoch this far above the present one was never promised to anybody: each costs an election.
+/// The largest plausible gap between a reported epoch and the local one. Each epoch takes an election, so a larger gap
+/// is bogus.
 pub(super) const EPOCH_LEAP_MAX: u32 = 1 << 20;
 
-/// What was heard so far.
+/// Tracks, per voter, the later epoch that it reported, the number of reports and the time of the first.
 #[derive(Debug, Default)]
 pub(super) struct LatePromises {
     heard: BTreeMap<Sid, (Epoch, u32, Mono)>,
 }
 
 impl LatePromises {
-    /// A voter says that it has promised `epoch`; true when it has insisted.
+    /// Records that `voter` reports the accepted epoch `epoch`. Returns true once it has done so often and long enough
+    /// for the leader to step down.
     pub(super) fn insists(&mut self, voter: Sid, epoch: Epoch, now: Mono, tick_ms: u64) -> bool {
         let entry = self.heard.entry(voter).or_insert((epoch, 0, now));
         if entry.0 != epoch {

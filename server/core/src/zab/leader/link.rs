@@ -1,4 +1,4 @@
-//! One learner as its leader sees it (`LearnerHandler`).
+//! The leader's state for one learner connection (Apache's `LearnerHandler`).
 
 use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Sid, Zxid};
@@ -10,70 +10,71 @@ use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
 use crate::time::Mono;
 
-/// What the learner must send next.
+/// The protocol state of a learner link. `Expect*` states wait for a packet from the learner; `Await*` states wait for
+/// the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LinkState {
-    /// FOLLOWERINFO or OBSERVERINFO.
+    /// Waiting for FOLLOWERINFO or OBSERVERINFO.
     ExpectInfo,
-    /// Nothing: the epoch is not fixed yet.
+    /// Waiting for the leader to choose the new epoch and make it durable.
     AwaitEpoch,
-    /// Nothing: this link of another process with the same id must end first.
+    /// Parked until the given older link, from another process with the same server id, closes.
     AwaitOlderLink(LinkId),
-    /// Nothing: it is told to discard its data.
+    /// The learner's data is from a later epoch. It is told to discard that data once the leadership is confirmed.
     Rejected,
-    /// ACKEPOCH.
+    /// LEADERINFO was sent; waiting for ACKEPOCH.
     ExpectAckEpoch,
-    /// Nothing: the quorum of epoch acknowledgements is not complete.
+    /// The learner has sent ACKEPOCH; waiting for a quorum to do so.
     AwaitEpochAcks {
-        /// The last zxid that it has.
+        /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
-    /// Nothing: the log on disk is being read for it.
+    /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
-        /// The last zxid that it has.
+        /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
-    /// The acknowledgement of NEWLEADER.
+    /// The history and NEWLEADER were sent; waiting for the acknowledgement.
     ExpectNewLeaderAck,
-    /// Nothing: the quorum of NEWLEADER acknowledgements is not complete.
+    /// The learner has acknowledged NEWLEADER; waiting for a quorum to do so.
     AwaitActivation,
-    /// Anything of the broadcast phase.
+    /// UPTODATE was sent, and the learner takes part in the broadcast phase.
     Serving,
 }
 
-/// A learner's connection.
+/// The leader's connection to one follower or observer.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) sid: Option<Sid>,
     pub(crate) observer: bool,
-    /// The id of its process; `None` for Apache's servers and earlier releases.
+    /// The instance id of the learner's process; `None` for Apache servers and earlier Quorate releases.
     pub(crate) instance: Option<u64>,
-    /// The `complete_since` of the move table that it has reported.
+    /// The epoch since which the learner's table of session moves is complete, as reported during discovery.
     pub(crate) moves_since: Option<Epoch>,
-    /// Whether it understands how the leadership is transferred.
+    /// Whether the learner supports leadership transfer and digest comparison.
     pub(crate) supports_transfer: bool,
-    /// Whether it is about to stop.
+    /// Whether the learner has announced that it is about to shut down.
     pub(crate) leaves: bool,
-    /// Whether it was informed that it may.
+    /// Whether the leader has told the learner that it may shut down (`Transfer::MayLeave`).
     pub(crate) let_go: bool,
     pub(crate) state: LinkState,
-    /// Whether it understands heartbeats.
+    /// Whether the learner supports heartbeats.
     pub(crate) heartbeats: bool,
-    /// When silence becomes too long.
+    /// The time at which the link is dropped unless the learner sends something first.
     pub(crate) silent_at: Mono,
-    /// What is heard of it.
+    /// Detects the learner's failure from missing heartbeats.
     pub(crate) pulse: Pulse,
-    /// The last round of leadership confirmation that it has answered.
+    /// The last leadership confirmation round that the learner has answered.
     pub(crate) answered_round: u64,
-    /// One proposal that it has not acknowledged, and since when.
+    /// The zxid and send time of one unacknowledged proposal, used to enforce `syncLimit`.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
-    /// The end of the committed history that it was sent: it is durable with the acknowledgement of NEWLEADER.
+    /// The last committed zxid sent during synchronization. The learner has it on disk once it acknowledges NEWLEADER.
     pub(crate) synced_to: Zxid,
-    /// How it is being synchronized, until it is.
+    /// The kind of synchronization in progress; `None` once the learner has acknowledged NEWLEADER.
     pub(crate) sync: Option<SyncKind>,
-    /// What it was sent for that.
+    /// The method and size of the learner's synchronization, for status reports.
     pub(crate) sent: Option<Synchronization>,
-    /// When it was heard last.
+    /// The time of the last data received from the learner.
     pub(crate) heard_at: Mono,
     pub(crate) lag: Lag,
 }
@@ -102,7 +103,7 @@ impl Link {
         }
     }
 
-    /// Tells it that this leader is there, if it understands that.
+    /// Sends a heartbeat to the learner, if both sides use heartbeats.
     pub(crate) fn beat(&self, id: LinkId, local: &Local, out: &mut Outputs) {
         if self.heartbeats && local.awake.has_heartbeats() {
             let packet = Packet::Heartbeat(local.heartbeat(local.awake.now().as_ms()));
@@ -110,17 +111,18 @@ impl Link {
         }
     }
 
-    /// It serves from here on, and says that it is there.
+    /// Moves the link to the `Serving` state and starts expecting heartbeats from the learner.
     pub(crate) fn serves(&mut self, local: &Local) {
         self.state = LinkState::Serving;
         self.pulse.hears(&local.awake);
         if self.heartbeats && local.awake.has_heartbeats() {
-            // Until its own first one comes.
+            // Arm the failure detector with the leader's own heartbeat interval until the learner's first heartbeat
+            // arrives.
             self.pulse.beats(local.heartbeat(0));
         }
     }
 
-    /// Whether it understands session packets and rejections.
+    /// Whether the learner supports the packets `Sessions`, `DuplicateId` and `ForeignHistory`.
     pub(crate) fn has_extensions(&self) -> bool {
         self.instance.is_some()
     }
@@ -133,12 +135,12 @@ impl Link {
         self.state == LinkState::Serving
     }
 
-    /// Who it is and when it was heard last.
+    /// Returns the learner's id and the time of its last message; `None` until it has identified itself.
     pub(crate) fn last_heard(&self) -> Option<(Sid, Mono)> {
         Some((self.sid?, self.heard_at))
     }
 
-    /// Whether live traffic goes to it: from the moment its history is queued.
+    /// Whether the learner receives broadcast traffic, which starts as soon as its history is queued for sending.
     pub(crate) fn stream_open(&self) -> bool {
         matches!(
             self.state,

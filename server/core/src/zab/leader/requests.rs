@@ -1,5 +1,5 @@
-//! What this leader's clients and its learners ask: each becomes an [`Ask`] to be proposed, or is
-//! answered at once.
+//! Handles requests from the leader's own clients and packets from serving learners. Each write becomes a
+//! `WriteRequest` to be proposed.
 
 use std::sync::Arc;
 
@@ -19,13 +19,13 @@ use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 
-/// A request on its way to becoming a transaction.
+/// A write that the leader has yet to prepare as a transaction.
 #[derive(Debug)]
 pub(super) struct Ask {
     pub(super) owner: Owner,
     pub(super) session: SessionId,
-    /// Whether the session was a local one of this server when the request came. While the request waits for a
-    /// leadership transfer, a later one may close the session.
+    /// Whether the session was a local session of this server when the request arrived. Captured early because a later
+    /// request may close the session while this one waits in the backlog.
     pub(super) was_local: bool,
     pub(super) xid: Xid,
     pub(super) auth: Arc<[Id]>,
@@ -33,7 +33,7 @@ pub(super) struct Ask {
 }
 
 impl Ask {
-    /// What this server asks by itself for a session, without a number.
+    /// Creates a write that the leader itself originates for `session`, with xid 0 and no credentials.
     fn own(session: SessionId, write: Write) -> Self {
         Self {
             owner: Owner::Here,
@@ -47,7 +47,7 @@ impl Ask {
 }
 
 impl Leading {
-    /// A request of one of this server's own clients.
+    /// Handles a write or sync from one of the leader's own clients.
     pub(crate) fn submit(
         &mut self,
         submission: Submission,
@@ -82,7 +82,7 @@ impl Leading {
         self.propose(ask, local, now, out)
     }
 
-    /// A new session of one of this server's own clients.
+    /// Proposes a createSession for one of the leader's own clients.
     pub(crate) fn create_session(
         &mut self,
         session: SessionId,
@@ -95,8 +95,8 @@ impl Leading {
         self.propose(ask, local, now, out)
     }
 
-    /// A client of this server comes back with its session: it goes on behind what its earlier
-    /// connections had asked.
+    /// Revalidates the session of a client that reconnected to the leader. The client is answered after a sync, so that
+    /// the requests of its earlier connections are complete.
     pub(crate) fn reopen_session(
         &mut self,
         who: Returning,
@@ -110,14 +110,16 @@ impl Leading {
         let valid = self.move_session((who.session, who.timeout_ms), Owner::Here, local, now, out);
         let move_id = local.moves.latest(who.session);
         local.clients.revalidated(who.conn, move_id);
-        // A refusal waits, too: a leader that was paused may not know the sessions of its successor.
+        // Sync even before rejecting the session: a leader that was paused may not know the sessions that its successor
+        // created.
         if !local.cfg.bugs.settles_before_sync() {
             return self.sync(Syncing::Session(who), local, now, out);
         }
         local.settle_session(who.conn, valid, out);
     }
 
-    /// The same for a session that only this server knows.
+    /// Resumes a local session, which only this server knows, once the requests of its earlier connections are
+    /// complete.
     pub(crate) fn return_local(
         &mut self,
         who: Returning,
@@ -128,7 +130,7 @@ impl Leading {
         self.sync(Syncing::Session(who), local, now, out);
     }
 
-    /// A sign of life of a session; false when it is gone or closing.
+    /// Extends a session's expiry time. Returns false if the session does not exist or is closing.
     pub(crate) fn touch_session(&mut self, session: SessionId, timeout_ms: i32, now: Now) -> bool {
         let Stage::Broadcast(b) = &mut self.stage else {
             return false;
@@ -136,21 +138,24 @@ impl Leading {
         b.sessions.touch(session, timeout_ms, now.mono)
     }
 
-    /// Whether a session lives, has not moved, and needs no sign of life at `now`.
+    /// Whether a session is alive, has not moved to another server, and would not be extended by a touch at `now`.
     pub(crate) fn is_touched_here(&self, session: SessionId, timeout_ms: i32, now: Mono) -> bool {
         let broadcast = self.stage.broadcast();
         broadcast.is_some_and(|b| b.sessions.is_touched(session, timeout_ms, now))
             && !self.has_moved(session)
     }
 
-    /// Whether a session of one of this server's own clients acts through another server by now.
+    /// Whether the session of one of the leader's own clients has since reconnected to another server.
     pub(crate) fn has_moved(&self, session: SessionId) -> bool {
         let broadcast = self.stage.broadcast();
         broadcast.is_some_and(|b| b.sessions.has_moved(session, Owner::Here))
     }
 
-    /// When the next sessions may expire. After a pause of this process, the touches that arrived meanwhile come first.
-    /// During a leadership transfer none do: the next leader counts anew.
+    /// Returns the next time at which sessions may expire. After a pause of this process, expiry is deferred until
+    /// queued touches are read.
+    ///
+    /// `None` while the previous batch is uncommitted, and during a leadership transfer, because the next leader
+    /// restarts all session timeouts.
     pub(super) fn expiry_deadline(&self, local: &Local) -> Option<Mono> {
         let b = self.stage.broadcast()?;
         let may_expire = self.transfer.is_none() && b.expiring.is_empty();
@@ -158,7 +163,7 @@ impl Leading {
         Some(local.awake.judgement(at))
     }
 
-    /// Closes one batch of the sessions whose time is over. The next batch waits until this one is committed.
+    /// Proposes closeSession for one batch of expired sessions. The next batch waits until this one is committed.
     pub(super) fn expire_sessions(
         &mut self,
         local: &mut Local,
@@ -186,7 +191,7 @@ impl Leading {
         Ok(())
     }
 
-    /// deleteContainer, which no client asks for.
+    /// Proposes a deleteContainer for `path` on behalf of the container manager, without a session.
     pub(super) fn propose_cleanup(
         &mut self,
         path: String,
@@ -198,7 +203,7 @@ impl Leading {
         self.propose(ask, local, now, out)
     }
 
-    /// A packet of a learner in broadcast.
+    /// Handles a packet from a learner in the broadcast phase.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -256,7 +261,7 @@ impl Leading {
                 Ok(())
             }
             Packet::Comparison(step) => self.comparison_packet(id, step, local, now, out),
-            // As Apache does: what this server does not know is no reason to part.
+            // Ignore unknown or unexpected packets and keep the link, as Apache does.
             _ => Ok(()),
         }
     }
@@ -285,7 +290,7 @@ impl Leading {
         {
             link.oldest_unacked = None;
         }
-        // The acknowledgement of UPTODATE has counter 0 and counts for nothing.
+        // Ignore ACKs from observers, and the ACK of UPTODATE (counter 0), which acknowledges no proposal.
         if link.observer || zxid.counter() == 0 {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! The leader's side of session leases (`request/clients/lease.rs`) and of the move table (`session/moves.rs`).
+//! The leader's side of session leases (`request/clients/lease.rs`) and of the table of session moves between servers
+//! (`session/moves.rs`).
 
 use zk_wire::quorum::{MoveId, Packet, SessionPacket, Transfer};
 use zk_wire::{Epoch, SessionId};
@@ -13,7 +14,8 @@ use crate::zab::Renewer;
 use crate::zab::sessions::send_sessions;
 
 impl Leading {
-    /// Touches sessions, and completes their renewal when the leadership is confirmed.
+    /// Extends the expiry of the sessions in `touches`, and completes their lease renewal once the leadership is
+    /// confirmed.
     pub(crate) fn renew(
         &mut self,
         renewer: Renewer,
@@ -37,8 +39,8 @@ impl Leading {
         self.confirm(renewal, from, local, now, out);
     }
 
-    /// Makes `owner` the owner of a session whose client has reconnected, and tells all learners of the move. False if
-    /// the session is gone or closing.
+    /// Makes `owner` the owner of a session whose client has reconnected, and announces the move to the learners.
+    /// Returns false if the session does not exist or is closing.
     pub(super) fn move_session(
         &mut self,
         (session, timeout_ms): (SessionId, i32),
@@ -70,7 +72,7 @@ impl Leading {
         true
     }
 
-    /// Merges a part of the move table that a learner reports before ACKEPOCH.
+    /// Merges one packet of the table of session moves that a learner sends before ACKEPOCH.
     pub(super) fn merge_moves(
         &mut self,
         id: LinkId,
@@ -78,7 +80,8 @@ impl Leading {
         local: &mut Local,
     ) -> Result<(), String> {
         match (packet, self.links.get_mut(&id)) {
-            // Late for the merge. An entry that only this leader has would mark connections that its learners keep.
+            // Ignore moves that arrive after the merge has ended. Otherwise only the leader would treat these sessions
+            // as moved, while its learners keep their connections.
             (SessionPacket::Moves(_), _) if !matches!(self.stage, Stage::EpochAcks(_)) => {}
             (SessionPacket::Moves(moves), _) => {
                 let in_tail = local.sessions_in_tail();
@@ -97,8 +100,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Concludes the merge with the tables of the learners that have acknowledged `epoch`. They acknowledge no move of an
-    /// earlier epoch any more.
+    /// Finishes merging the tables of session moves from the learners that have acknowledged `epoch`. Those learners
+    /// can no longer acknowledge a move from an earlier epoch.
     pub(super) fn conclude_moves(&self, epoch: Epoch, local: &mut Local) {
         let acked = self.links.values().filter(|link| link.has_acked_epoch());
         let reports = acked

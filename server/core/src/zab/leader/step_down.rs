@@ -1,4 +1,4 @@
-//! A leader that cannot do its work makes room for another one.
+//! Steps down a leader that has failed or whose disk is stalled, so that another server can lead.
 
 use zk_wire::election::ServerState;
 
@@ -9,10 +9,11 @@ use crate::local::ballot::StandingBack;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::Now;
 
-/// The longest time for the leadership transfer of a leader whose disk is stalled, ms.
+/// Maximum timeout of a leadership transfer caused by a stalled disk, in ms.
 const TRANSFER_MAX_MS: u64 = 1_000;
 
-/// Ends a leadership that has failed. If the others can elect a leader without this server, they get the first chance.
+/// Ends a leadership that has failed. If the other voters are a quorum, this server briefly stays out of the next
+/// election so that one of them can win.
 pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOver {
     let me = local.cfg.sid;
     if local.ensemble.is_quorum_of(|sid| sid != me) && !local.cfg.bugs.failed_leader_stands_again()
@@ -24,7 +25,8 @@ pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOve
 }
 
 impl Leading {
-    /// Gives up the leadership if the disk is stalled and the others can do better: by a transfer, and else at once.
+    /// Steps down if the leader's disk is stalled and another voter would do better. Tries a leadership transfer once,
+    /// and otherwise ends the role immediately.
     pub(super) fn check_disk(
         &mut self,
         local: &mut Local,
@@ -50,8 +52,8 @@ impl Leading {
         Err(fail("its disk is stalled".into(), local, out))
     }
 
-    /// Whether the connected followers are a quorum, and one has made durable what this disk has not. If all disks are
-    /// slow, a new leader would not help.
+    /// Whether the connected followers are a quorum without the leader, and one of them has acknowledged a write that
+    /// the leader's disk has not completed. If all disks are slow, a new leader would not help.
     fn others_can_do_better(&self, local: &Local) -> bool {
         let followers = || {
             self.links

@@ -1,4 +1,5 @@
-//! Synchronization: DIFF, TRUNC or SNAP, then NEWLEADER; and the begin of serving.
+//! The leader's synchronization phase: sends DIFF, TRUNC or SNAP, then NEWLEADER, and starts serving once a quorum has
+//! acknowledged.
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
@@ -18,9 +19,9 @@ use crate::time::Now;
 use crate::zab::sessions::send_moves;
 use crate::zab::synchronize::{self, Committed};
 
-/// A config that was proposed when this leadership began is in force now: NEWLEADER had it, and a quorum
-/// of it, too, has acknowledged. True when it has no place for this leader; followers find that by
-/// themselves.
+/// Activates the config that was still proposed when this leadership began: NEWLEADER carried it, and a quorum of it
+/// has acknowledged. Returns true if this server cannot lead under that config, which the followers detect on their
+/// own.
 fn complete_config(local: &mut Local, now: Now, out: &mut Outputs) -> bool {
     let Some(next) = local.ensemble.proposed().cloned() else {
         return false;
@@ -29,8 +30,8 @@ fn complete_config(local: &mut Local, now: Now, out: &mut Outputs) -> bool {
 }
 
 impl Leading {
-    /// Begins to synchronize a learner: from memory, or, when it is behind that, as the log on disk
-    /// allows.
+    /// Starts synchronizing a learner from the in-memory history. If the learner is too far behind for that, first
+    /// reads the log on disk to try to avoid a snapshot.
     pub(super) fn start_sync(
         &mut self,
         id: LinkId,
@@ -42,7 +43,8 @@ impl Leading {
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
-        // Zero is said by who wants a snapshot, too.
+        // Try the log on disk instead of a snapshot, except for zxid 0, which is also how a learner requests a
+        // snapshot.
         if plan == SyncPlan::Snap
             && last_zxid != Zxid::ZERO
             && local.history.begins_after(last_zxid)
@@ -67,7 +69,8 @@ impl Leading {
         local.history.sync_plan(end, last_zxid, is_ours)
     }
 
-    /// The log was read for a learner that waits: `found` has the last transaction that both have, and what follows.
+    /// Continues synchronizing a learner after the log on disk has been read. `found` holds the last zxid that both
+    /// histories share and the transactions after it.
     pub(crate) fn log_read(
         &mut self,
         id: LinkId,
@@ -82,12 +85,13 @@ impl Leading {
             return;
         };
         let (common, mut from_disk) = found.unwrap_or_default();
-        // What is in memory is committed; the end of the log need not be.
+        // Take only the transactions before the in-memory history from disk, because the end of the log may be
+        // uncommitted.
         let first = local.history.first();
         from_disk.retain(|entry| Some(entry.zxid()) < first);
         let last = from_disk.last().map_or(common, Entry::zxid);
         let whole = first.is_some_and(|first| {
-            // What memory forgot since the log was read is in neither.
+            // Check for a gap: entries evicted from memory since the log was read are in neither source.
             // #[gamma::skip(relational.gt_to_ge, reason = "nothing of an epoch comes before its counter 1")]
             let begins = first.epoch() > last.epoch() && first.counter() == 1;
             last != Zxid::ZERO && (begins || last.next() == Some(first))
@@ -98,14 +102,14 @@ impl Leading {
             let plan = SyncPlan::Trunc { keep: common };
             self.sync_by(id, last_zxid, plan, &from_disk, local, out);
         } else {
-            // What is in memory may have become enough, or have gone on meanwhile.
+            // The log cannot be used. Plan again, because the in-memory history may have changed during the read.
             let plan = self.plan(id, last_zxid, local);
             self.sync_by(id, last_zxid, plan, &[], local, out);
         }
     }
 
-    /// Queues everything that synchronizes a learner, and from here on live traffic. Nothing is
-    /// proposed or committed in between, since one input is handled at a time.
+    /// Queues all packets that synchronize a learner, through NEWLEADER, and starts sending it broadcast traffic. No
+    /// proposal or commit can be missed in between, because inputs are handled one at a time.
     fn sync_by(
         &mut self,
         id: LinkId,
@@ -144,8 +148,8 @@ impl Leading {
         if has_extensions {
             send_moves(id, local, out);
         }
-        // A follower gets the proposal of a config that is not in force yet; an observer must not
-        // believe in it before it is.
+        // During broadcast, send an observer only the committed config. Followers also get a proposed one, because they
+        // receive its proposal.
         let is_open = matches!(self.stage, Stage::Broadcast(_));
         let config = if observer && is_open {
             local.ensemble.text()
@@ -159,7 +163,7 @@ impl Leading {
         };
         out.push(Output::ToLink { link: id, packet });
         if let Some(link) = self.links.get(&id) {
-            // From here on it notices when this leader is lost.
+            // The first heartbeat arms the learner's failure detector.
             link.beat(id, local, out);
         }
         if let Some(sid) = sid {
@@ -170,14 +174,14 @@ impl Leading {
         }
     }
 
-    /// Tells how many learners are being synchronized in this way.
+    /// Reports the number of synchronizations of this `kind` in progress, for the metrics.
     fn tell_syncs(&self, kind: SyncKind, out: &mut Outputs) {
         let links = self.links.values();
         let count = links.filter(|link| link.sync == Some(kind)).count() as u64;
         out.push(Output::Event(PeerEvent::SyncsUnderWay { kind, count }));
     }
 
-    /// A learner has the history and the epoch, durably.
+    /// Handles a learner's ACK of NEWLEADER, which means that the history and the new epoch are on its disk.
     pub(super) fn ack_new_leader(
         &mut self,
         id: LinkId,
@@ -222,7 +226,8 @@ impl Leading {
             });
             self.confirmations.probe(id, link, out);
             if link.supports_transfer && !link.has_extensions() {
-                // It has missed which sessions moved while it was away, and still has their old connections.
+                // Send the session moves that this learner missed while disconnected, because it still has those
+                // sessions' old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
                     let packet = Packet::Transfer(Transfer::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
@@ -235,14 +240,15 @@ impl Leading {
             return Ok(());
         }
         link.state = LinkState::AwaitActivation;
-        // An observer that is to become a voter counts for the config that makes it one.
+        // Count observers too: one that the proposed config makes a voter is part of that config's quorum.
         if let Some(sid) = sid {
             self.count_new_leader_ack(sid, local, now, out);
         }
         Ok(())
     }
 
-    /// Counts an acknowledgement of NEWLEADER; with a quorum the leader begins to serve.
+    /// Counts an acknowledgement of NEWLEADER. Once a quorum including the leader has acknowledged, starts the
+    /// broadcast phase.
     pub(super) fn count_new_leader_ack(
         &mut self,
         sid: Sid,
@@ -262,7 +268,8 @@ impl Leading {
         }
         let epoch = *epoch;
         local.begin_serving(epoch, out);
-        // Said behind the begin of this leadership, which commits it.
+        // Buffer the outputs of the config change, so that they follow the start of the broadcast phase, which commits
+        // it.
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.show_config(now);

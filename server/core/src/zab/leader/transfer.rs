@@ -1,19 +1,21 @@
-//! Leadership transfer without waiting for anybody to miss this leader.
+//! Leadership transfer: the leader passes its role to a chosen successor without waiting for a timeout.
 //!
 //! ```text
-//! leader                                   successor             other learners that know this
-//!   | proposes nothing new, holds what comes
-//!   | all committed, successor has it durably
+//! leader                                   successor             other learners that support it
+//!   | stops proposing, queues new requests
+//!   | waits until all is committed and durable on the successor
 //!   |-- OFFER last zxid ------------------->|
-//!   |<- ACCEPTED ---------------------------| leaves its role, leads
-//!   |-- FOLLOW successor ------------------------------------------->| leave, follow it
-//!   | leaves its role, follows it too
+//!   |<- ACCEPTED ---------------------------| ends its role, leads
+//!   |-- FOLLOW successor ------------------------------------------->| end their role, follow it
+//!   | ends its role, follows the successor
 //! ```
-//! Who leads next is no matter of safety: the promise of the epoch and the comparison of histories
-//! decide that, as after any election. So a leadership transfer that goes wrong costs time and nothing else.
-//! The same with this server as its own successor begins a new epoch when the zxids of one are used
-//! up. Where the servers that know this are no quorum, the next election is steered instead: this
-//! server votes for its successor with a history longer than any real one (section 12.4).
+//!
+//! The transfer replaces only the election. The successor still runs discovery and synchronization, so a failed
+//! transfer costs time but never safety. A transfer from the leader to itself starts a new epoch before the zxids run
+//! out.
+//!
+//! If the successor does not support transfers, or the servers that do are not a quorum, the leader steps down and
+//! votes for its successor with a zxid above any real one.
 
 use zk_wire::quorum::{Packet, Transfer as Step};
 use zk_wire::{Sid, Zxid};
@@ -27,19 +29,19 @@ use crate::local::ballot::Next;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
-/// Requests that wait for the outcome at most; with more the leadership transfer is given up.
+/// Maximum length of the backlog during a leadership transfer. The transfer is aborted if more requests queue up.
 const HELD_MAX: usize = 20_000;
 
-/// How far it is.
+/// The stage of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
-    /// Not everything that was proposed is committed, or the successor does not have it.
+    /// Waiting for all proposals to commit and for the successor to acknowledge them.
     Finishing,
-    /// The successor was asked.
+    /// The offer was sent to the successor on this link; waiting for its reply.
     Offered(LinkId),
 }
 
-/// A leadership transfer under way.
+/// A leadership transfer in progress.
 #[derive(Debug)]
 pub(super) struct Transfer {
     to: Sid,
@@ -55,10 +57,12 @@ impl Transfer {
 }
 
 impl Leading {
-    /// Begins a leadership transfer, to the voter `to` or to whichever has most.
+    /// Starts a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. The inner
+    /// result ends the role if the transfer completes immediately.
     ///
     /// # Errors
-    /// Why it cannot be.
+    /// Fails if this server is standalone or not established as leader, if transfers are disabled or one is in
+    /// progress, or if no suitable voter is in sync.
     pub(crate) fn transfer(
         &mut self,
         to: Option<Sid>,
@@ -101,7 +105,7 @@ impl Leading {
                     .links
                     .values()
                     .filter(|link| link.sid.is_some_and(fit))
-                    // Who knows this goes first, then who has most.
+                    // Prefer followers that support transfers, then the highest acknowledged zxid.
                     .map(|link| {
                         (
                             link.supports_transfer,
@@ -125,7 +129,8 @@ impl Leading {
         Ok(self.continue_transfer(local, out))
     }
 
-    /// Something was committed or acknowledged: is it time to offer?
+    /// Advances a leadership transfer: once all proposals are committed and the successor has them, offers it the
+    /// leadership.
     pub(super) fn continue_transfer(
         &mut self,
         local: &mut Local,
@@ -134,7 +139,8 @@ impl Leading {
         let (Some(transfer), Stage::Broadcast(b)) = (&mut self.transfer, &self.stage) else {
             return Ok(());
         };
-        // A reconfiguration that deposed this leader has designated a successor already.
+        // Do nothing if the offer was already sent, or if a reconfiguration has deposed this leader and chosen a
+        // successor.
         if transfer.progress != Progress::Finishing || b.deposed_until().is_some() {
             return Ok(());
         }
@@ -178,7 +184,7 @@ impl Leading {
         }
     }
 
-    /// A learner says something about the leadership transfer.
+    /// Handles a learner's reply to a leadership offer, or its announcement that it is shutting down.
     pub(super) fn transfer_packet(
         &mut self,
         id: LinkId,
@@ -212,8 +218,8 @@ impl Leading {
         }
     }
 
-    /// Tells learners that are about to stop when a quorum follows without them: a leader that
-    /// transferred the leadership must not take the quorum with it.
+    /// Permits the learners that are waiting to shut down to do so, once the remaining servers are a quorum. This keeps
+    /// a former leader from breaking the quorum by stopping right after its transfer.
     pub(super) fn let_go(&mut self, local: &Local, out: &mut Outputs) {
         let waits = |link: &super::Link| link.leaves && !link.let_go;
         if !self.links.values().any(waits) {
@@ -233,7 +239,7 @@ impl Leading {
         }
     }
 
-    /// The successor leads: everybody who knows this follows it at once.
+    /// Completes a leadership transfer: tells the learners that support it to follow the successor, and ends this role.
     fn transferred(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
         let Some(transfer) = self.transfer.take() else {
             return Ok(());
@@ -254,7 +260,8 @@ impl Leading {
         Err(RoleOver(format!("leadership transferred to server {to}")))
     }
 
-    /// Gives the leadership transfer up and goes on with what was held.
+    /// Aborts the leadership transfer and resumes proposing from the backlog. A leader outvoted in a digest comparison
+    /// steps down instead.
     pub(super) fn keep_the_lead(
         &mut self,
         why: &'static str,
@@ -275,8 +282,8 @@ impl Leading {
         self.work_off(local, now, out)
     }
 
-    /// Gives up a leadership transfer that takes too long, whose successor is gone, or for which too much
-    /// waits.
+    /// Aborts the leadership transfer if it has timed out, the successor has disconnected, or too many requests are
+    /// queued.
     pub(super) fn check_transfer(
         &mut self,
         local: &mut Local,
@@ -305,7 +312,8 @@ impl Leading {
         self.keep_the_lead(why, local, now, out)
     }
 
-    /// Begins a new epoch in place when this one is used up.
+    /// Starts a new epoch, by a leadership transfer to this same server, once the counter of `zxid` reaches
+    /// `roll_over_at`.
     pub(super) fn roll_over_if_due(
         &mut self,
         zxid: Zxid,

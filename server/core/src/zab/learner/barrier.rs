@@ -1,8 +1,8 @@
-//! Syncs and lease renewals: requests that complete only when the leader has proven that it still leads.
+//! The learner's side of syncs and lease renewals, which complete only after the leader has proven that it still leads.
 //!
-//! A Quorate leader confirms its leadership before it answers either. Apache's leaders and those of earlier releases
-//! do not. Their SYNC is proof enough only if they and this server are a quorum. Otherwise this server has an empty
-//! multi committed as a barrier, which takes a quorum and changes nothing.
+//! A Quorate leader confirms its leadership with a quorum before it answers either request. Apache leaders and earlier
+//! Quorate releases do not, so their SYNC reply is proof only if the leader and this server together are a quorum.
+//! Otherwise this server submits an empty multi as a barrier: its commit needs a quorum and changes no data.
 
 use bytes::Bytes;
 use zk_wire::client::{OpCode, Request};
@@ -16,7 +16,7 @@ use crate::time::Now;
 use crate::zab::Renewer;
 use crate::zab::sessions::{send_moves, send_sessions};
 
-/// A request that this server makes by itself.
+/// Wraps a request that this server originates for forwarding to the leader, with xid 0 and no credentials.
 fn own_request(session: SessionId, request: &Request) -> ForwardedRequest {
     const HEADER_LEN: usize = 8;
     let body: Bytes = request.encode_with_header(Xid(0)).slice(HEADER_LEN..);
@@ -29,27 +29,29 @@ fn own_request(session: SessionId, request: &Request) -> ForwardedRequest {
     }
 }
 
-/// A sync that this server makes by itself.
+/// Builds a sync of `/` that this server originates for `session`.
 pub(super) fn own_sync(session: SessionId) -> ForwardedRequest {
     let path = Some("/".to_owned());
     own_request(session, &Request::Sync { path })
 }
 
 impl Learner {
-    /// Whether a SYNC from the leader proves that no later epoch was established when it was requested.
+    /// Whether a SYNC reply from the leader proves that no later epoch was established when the sync was requested.
     fn sync_is_proof(&self, local: &Local) -> bool {
         let both = |sid| sid == self.leader || sid == local.cfg.sid;
         self.leader_confirms || local.ensemble.is_quorum_of(both)
     }
 
-    /// The session id of this role's barriers. No such session exists, so they change no owner.
+    /// Returns the session id for this learner's barrier transactions. No such session exists, so a barrier changes no
+    /// session's owner.
     fn barrier_session(&mut self, local: &mut Local) -> SessionId {
         *self
             .barrier_session
             .get_or_insert_with(|| local.session_ids.next())
     }
 
-    /// Sends the sync `request` for `who`, or a barrier in its place.
+    /// Forwards the sync `request` to the leader, or an empty multi as a barrier if a SYNC reply would not prove
+    /// leadership.
     pub(super) fn sync(
         &mut self,
         who: Syncing,
@@ -66,12 +68,13 @@ impl Learner {
         self.forward(request, out);
     }
 
-    /// The leader has answered the oldest sync.
+    /// Handles the leader's SYNC reply, which answers the oldest pending sync.
     pub(super) fn sync_answered(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         if self.sync_is_proof(local) {
             return self.complete_sync(local, now, out);
         }
-        // A reconfiguration was proposed meanwhile. A barrier would be overtaken by the later writes of a client.
+        // A reconfiguration since the sync was sent means that the reply is no longer proof. Retry internal syncs with
+        // a barrier, but disconnect clients and observers, whose later writes would overtake it.
         let why = "the members changed during a sync";
         match self.syncs.pop_front() {
             Some(Syncing::Client(conn)) => local.clients.close(conn, why, out),
@@ -84,7 +87,7 @@ impl Learner {
         }
     }
 
-    /// Completes the oldest sync: its SYNC has arrived, or its barrier is applied.
+    /// Completes the oldest pending sync, after its SYNC reply has arrived or its barrier has been applied.
     pub(super) fn complete_sync(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.syncs.pop_front() {
             Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
@@ -95,7 +98,7 @@ impl Learner {
                     return;
                 };
                 if local.settle_session(conn, is_alive, out) {
-                    // The client's timers start only now.
+                    // Touch the session, because the client's timers start only with the connect response.
                     let (session, timeout_ms) = (who.session, who.timeout_ms);
                     local.local_sessions.touch(session, timeout_ms, now.mono);
                     self.touched.insert(session, timeout_ms);
@@ -105,7 +108,7 @@ impl Learner {
         }
     }
 
-    /// Asks the leader to touch sessions and to confirm its leadership.
+    /// Renews session leases: asks the leader to touch the `touched` sessions and to confirm its leadership.
     pub(crate) fn renew(
         &mut self,
         renewer: Renewer,
@@ -118,7 +121,8 @@ impl Learner {
             send_sessions(self.link, SessionPacket::Renew(touched), out);
             return;
         }
-        // Every leader accepts touches at any time, and handles them before the next packet.
+        // Fall back to an unsolicited PING reply followed by a sync. Every leader accepts touches at any time and
+        // handles them before the next packet.
         let (link, zxid) = (self.link, Zxid::ZERO);
         let packet = Packet::PingReply { zxid, touched };
         out.push(Output::ToLink { link, packet });
@@ -126,7 +130,7 @@ impl Learner {
         self.sync(Syncing::Renewal(renewer), request, local, out);
     }
 
-    /// Handles a session packet, from the handshake on.
+    /// Handles a packet from the leader about session leases or moves, during the handshake or later.
     pub(super) fn session_packet(
         &mut self,
         packet: SessionPacket,

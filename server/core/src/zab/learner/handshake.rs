@@ -1,4 +1,5 @@
-//! From the connection to UPTODATE (`Learner.registerWithLeader`, `Learner.syncWithLeader`).
+//! The learner's discovery and synchronization phases, from connecting to UPTODATE (Apache's
+//! `Learner.registerWithLeader` and `Learner.syncWithLeader`).
 
 use zk_wire::membership::Membership;
 use zk_wire::quorum::{Instance, LearnerInfo, Packet, SessionPacket};
@@ -17,7 +18,7 @@ use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Learner {
-    /// The connection is there.
+    /// Sends FOLLOWERINFO or OBSERVERINFO now that the connection to the leader is established.
     pub(crate) fn connected(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         if !matches!(self.stage, Stage::Connecting) {
             return;
@@ -47,7 +48,8 @@ impl Learner {
         self.silent_at = now.mono.plus(local.ticks(local.cfg.init_limit));
     }
 
-    /// The leader names its epoch: promised before it is answered, refused when an older one.
+    /// Handles LEADERINFO. Persists a new epoch in `acceptedEpoch` before replying, and ends the role if the epoch is
+    /// older than the accepted one.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -65,7 +67,8 @@ impl Learner {
                 return Ok(());
             }
             Packet::DuplicateId => {
-                // Two disks that vote under one id would break the overlap of quorums.
+                // Fence this server if it votes: two data directories voting under one id would break quorum
+                // intersection.
                 local.fenced = local.has_vote() && local.ensemble.is_voter(local.cfg.sid);
                 let fenced = local.fenced;
                 out.push(Output::Event(PeerEvent::DuplicateId { fenced }));
@@ -95,12 +98,14 @@ impl Learner {
         }
         let bugs = local.cfg.bugs;
         if epoch == local.epochs.accepted && !bugs.successor_keeps_epoch() {
-            // Promised to this leader before: it must not count this server twice.
+            // This epoch was already accepted. Reply without a current epoch, so that this server is not counted twice
+            // for it.
             self.stage = Stage::Promising { epoch, reply: None };
             self.send_ack_epoch(local.history_end(), out);
             return Ok(());
         }
-        // Who may have lost what it acknowledged says nothing about the newest history.
+        // A server that may have lost acknowledged transactions reports no current epoch, so the leader does not count
+        // it when comparing histories.
         let vote = local.ballot.vote;
         let may_support = local
             .restored
@@ -116,7 +121,7 @@ impl Learner {
         Ok(())
     }
 
-    /// The promise is durable.
+    /// Sends ACKEPOCH now that the new epoch is durable in `acceptedEpoch`.
     pub(super) fn epoch_promised(&mut self, out: &mut Outputs) {
         self.send_ack_epoch(self.last_zxid, out);
     }
@@ -137,7 +142,7 @@ impl Learner {
         Local::event_phase(self.state(), Phase::Synchronization, Some(self.leader), out);
     }
 
-    /// How this server is synchronized.
+    /// Handles DIFF or TRUNC, the first packet of synchronization. SNAP arrives through `snapshot` instead.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -151,7 +156,7 @@ impl Learner {
         let Stage::FirstSync { epoch } = self.stage else {
             return Ok(());
         };
-        // The leader's table replaces it. A leader that sends none does not replicate its moves.
+        // Discard the table of session moves. The leader either sends its own table or does not replicate moves at all.
         local.moves = MoveTable::default();
         match packet {
             Packet::Diff(_) if local.worth.wants_snapshot => {
@@ -188,7 +193,7 @@ impl Learner {
         Ok(())
     }
 
-    /// History, NEWLEADER, UPTODATE.
+    /// Handles a packet during synchronization: the missing transactions, then NEWLEADER and UPTODATE.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -239,12 +244,12 @@ impl Learner {
                 self.session_packet(packet, local, out);
                 Ok(())
             }
-            // PING and whatever else is not for this phase.
+            // Ignore PING and any other packet that does not belong to synchronization.
             _ => Ok(()),
         }
     }
 
-    /// The leader serves, and so does this server.
+    /// Handles UPTODATE: starts serving clients, then processes the proposals and commits that are still buffered.
     fn up_to_date(
         &mut self,
         local: &mut Local,
@@ -293,8 +298,8 @@ impl Learner {
     }
 }
 
-/// The config of NEWLEADER is in force with UPTODATE, unless its proposal is still under way: a
-/// leader that is asked in the middle of a reconfiguration names the new config, too.
+/// Activates a config received during synchronization, unless its transaction is still uncommitted: during a
+/// reconfiguration, NEWLEADER carries the proposed config. Ends the role if the new config requires that.
 fn complete_config(
     config: Membership,
     designated: Option<(Sid, Zxid)>,
@@ -313,8 +318,8 @@ fn complete_config(
     Ok(())
 }
 
-/// Keeps a proposal until it may be logged. What the state has already is no news; a gap within an
-/// epoch is the end.
+/// Buffers a proposal until it can be logged. Skips a transaction that this server already has, and ends the role on a
+/// gap within an epoch.
 fn stage(incoming: &mut Incoming, entry: Entry, last_logged: Zxid) -> Result<(), RoleOver> {
     let zxid = entry.zxid();
     let state = incoming
@@ -330,7 +335,8 @@ fn stage(incoming: &mut Incoming, entry: Entry, last_logged: Zxid) -> Result<(),
     Ok(())
 }
 
-/// Within an epoch the counter goes up by one; a higher epoch may begin at any.
+/// Checks that `zxid` directly follows `last`. Within an epoch the counter must increase by one; a later epoch may
+/// start at any counter.
 pub(super) fn check_follows(last: Zxid, zxid: Zxid) -> Result<(), RoleOver> {
     let follows = zxid.epoch() > last.epoch() || last.next() == Some(zxid);
     if follows {

@@ -1,4 +1,4 @@
-//! NEWLEADER: the history goes to disk first, then the epoch, and then the acknowledgement leaves.
+//! The learner's handling of NEWLEADER: persist the history, then `currentEpoch`, and only then acknowledge.
 
 use bytes::Bytes;
 use zk_wire::Zxid;
@@ -12,21 +12,23 @@ use crate::local::disk::After;
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
-/// What a learner does when it has the whole history.
+/// One step of a learner's handling of NEWLEADER.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     LogHistory,
     SeeConfig,
-    /// Writes `currentEpoch`, and acknowledges when that is durable.
+    /// Writes `currentEpoch`, and acknowledges NEWLEADER once that write is durable.
     BeginEpoch,
     Mistake(Mistake),
 }
 
-/// An epoch without its history would win elections with too little data. `mistakes.rs` has the known wrong orders.
+/// The steps on NEWLEADER. The history must be written first: a server with the new epoch but not its history could win
+/// an election with too little data.
 const STEPS: [Step; 3] = [Step::LogHistory, Step::SeeConfig, Step::BeginEpoch];
 
 impl Learner {
-    /// The history is complete.
+    /// Handles NEWLEADER, which marks the end of the leader's history: installs any snapshot, persists the history and
+    /// the epoch, and acknowledges.
     pub(super) fn new_leader(
         &mut self,
         config: Option<&Bytes>,
@@ -38,7 +40,8 @@ impl Learner {
             return Ok(());
         };
         if self.via_master && !self.leader_confirms {
-            // Such a master passes touches on with the leader's next PING, so no barrier can confirm them.
+            // An observer master without lease support relays touches only on the leader's next PING, so no barrier can
+            // confirm them.
             local.ballot.bypass_masters = true;
             let why = "its observer master cannot renew session leases, so it connects to the leader instead";
             return Err(RoleOver(why.into()));
@@ -50,14 +53,15 @@ impl Learner {
         } else if local.worth.history_state != HistoryState::Whole
             && local.history_last() == Zxid::ZERO
         {
-            // In sync with a leader that has nothing yet: without a snapshot its disk would look as if it
-            // had lost everything again.
+            // Write a snapshot even though the leader's history is empty. Otherwise the next start would take the empty
+            // directory for data loss again.
             local.write_down(out);
         }
         for step in mistakes::reorder(&STEPS, local) {
             self.take_step(step, from_snapshot, config, local, out)?;
         }
-        // With this on disk, and no election before it is, the server has what its leader has.
+        // The history can be marked complete before it is durable, because this server joins no election while disk
+        // writes are pending.
         local.worth.history_state = HistoryState::Whole;
         Ok(())
     }
@@ -77,12 +81,12 @@ impl Learner {
         match step {
             Step::LogHistory => log_committed(incoming, from_snapshot, local, out)?,
             Step::SeeConfig => {
-                // A text that is no config is ignored, as Apache does.
+                // Ignore a config that cannot be parsed, as Apache does.
                 incoming.config = config.and_then(|text| parse_config(text));
                 self.leader_config.clone_from(&incoming.config);
                 if let Some(next) = &incoming.config {
-                    // An open proposal counts once it is logged. Otherwise this server could activate it as the next
-                    // leader without its transaction.
+                    // Do not adopt a proposed config until its transaction is logged. Otherwise this server could
+                    // become leader and activate the config without having that transaction.
                     let is_open = |entry: &Entry| entry.zxid().to_wire() == next.version;
                     let seen = match incoming.staged.iter().any(is_open) {
                         true => local.ensemble.committed(),
@@ -98,9 +102,10 @@ impl Learner {
     }
 }
 
-/// Logs the proposals whose commit came; the others stay. They are part of the leader's history,
-/// which is committed when the leader is established. Behind a snapshot they are all that a leader
-/// may have applied while it sent it.
+/// Logs the buffered proposals whose COMMIT has arrived, and leaves the others buffered. The logged ones belong to the
+/// leader's history, which is committed once the leader is established.
+///
+/// After a snapshot, they cover everything that the leader may have applied while sending it (a fuzzy snapshot).
 fn log_committed(
     incoming: &mut Incoming,
     from_snapshot: bool,

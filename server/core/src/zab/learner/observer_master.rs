@@ -1,9 +1,8 @@
-//! A follower that serves observers, so that the leader need not
-//! (`ObserverMaster`).
+//! Observer master: a follower that serves observers to take load off the leader (Apache's `ObserverMaster`).
 //!
-//! An observer gets what is committed here, as from the leader; what its clients ask goes on to the
-//! leader, as if this follower's clients asked it. To the leader the sessions of all of them are this
-//! server's, so that it is this server that knows through which of them a session acts.
+//! The follower sends its observers each transaction that it commits, and forwards their clients' requests to the
+//! leader as if they were its own. The leader therefore sees this follower as the owner of all those sessions, so the
+//! follower must track which observer each session is connected to.
 
 use std::collections::BTreeMap;
 
@@ -23,38 +22,39 @@ use crate::zab::serve_learners::{check_info, commit_packet};
 use crate::zab::sessions::{send_moves, send_sessions};
 use crate::zab::synchronize::{self, Committed};
 
-/// What an observer must send next.
+/// The protocol state of an observer's link to this observer master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ObserverLinkState {
-    /// OBSERVERINFO.
+    /// Waiting for OBSERVERINFO.
     ExpectInfo,
-    /// ACKEPOCH.
+    /// LEADERINFO was sent; waiting for ACKEPOCH.
     ExpectAckEpoch,
-    /// Nothing: it has more of this epoch than this server, and waits for that.
+    /// Waiting for this server to commit up to the observer's `last_zxid`, if the observer is further along in the
+    /// current epoch.
     AwaitCommit { last_zxid: Zxid },
-    /// The acknowledgement of NEWLEADER.
+    /// The history and NEWLEADER were sent; waiting for the acknowledgement.
     ExpectNewLeaderAck,
-    /// Anything of the broadcast phase.
+    /// UPTODATE was sent, and the observer takes part in the broadcast phase.
     Serving,
 }
 
-/// An observer's connection.
+/// The observer master's connection to one observer.
 #[derive(Debug)]
 struct ObserverLink {
     sid: Option<Sid>,
-    /// Whether it understands [`Packet::Sessions`].
+    /// Whether the observer supports [`Packet::Sessions`].
     has_extensions: bool,
-    /// Whether it understands [`Packet::Comparison`].
+    /// Whether the observer supports leadership transfer, which implies support for [`Packet::Comparison`].
     supports_transfer: bool,
-    /// Whether it understands heartbeats.
+    /// Whether the observer supports heartbeats.
     heartbeats: bool,
     state: ObserverLinkState,
-    /// When its silence becomes too long.
+    /// The time at which the link is dropped unless the observer sends something first.
     silent_at: Mono,
 }
 
 impl ObserverLink {
-    /// Something came from it.
+    /// Restarts the link's timeout because data has arrived from the observer.
     fn hears(&mut self, local: &Local, now: Now) {
         let limit = match self.state {
             ObserverLinkState::Serving => local.cfg.sync_limit,
@@ -66,7 +66,7 @@ impl ObserverLink {
         self.silent_at = now.mono.plus(local.ticks(limit));
     }
 
-    /// Whether what is committed goes to it: from the moment its history is queued.
+    /// Whether the observer receives committed transactions, which starts as soon as its history is queued for sending.
     fn stream_open(&self) -> bool {
         matches!(
             self.state,
@@ -75,26 +75,26 @@ impl ObserverLink {
     }
 }
 
-/// The observers of this server.
+/// The state of a follower that serves observers.
 #[derive(Debug, Default)]
 pub(super) struct ObserverMaster {
     observers: BTreeMap<LinkId, ObserverLink>,
-    /// Through whom a session that came back acts: an observer, or this server itself.
+    /// The server that each reconnected session is attached to: one of the observers, or this server.
     through: BTreeMap<SessionId, Sid>,
-    /// The last transaction and the digest of the tree behind it, if that is the leader's, too.
+    /// The last applied zxid and this server's tree digest after it; `None` unless that digest matched the leader's.
     agreed: Option<(Zxid, u64)>,
-    /// The same when the observers were asked for theirs.
+    /// This server's leader-verified zxid and digest at the time when it requested the observers' digests.
     asked: Option<(Zxid, u64)>,
 }
 
 impl ObserverMaster {
-    /// A session comes back to `sid`: from here on, not from the leader's answer on, nothing of it may
-    /// come through another. If it does not live, the answer forgets it.
+    /// Records that `session` has reconnected to the server `sid`. Its writes through other observers are dropped from
+    /// now on, without waiting for the leader's revalidation. The entry is removed if the revalidation fails.
     pub(super) fn returns_to(&mut self, session: SessionId, sid: Sid) {
         self.through.insert(session, sid);
     }
 
-    /// Closes the other links of the observer on `link`. A delayed write on one of them could otherwise be executed after
+    /// Closes all other links of the observer on `link`. Otherwise a delayed write on an old link could execute after
     /// its client has reconnected and synced.
     fn supersede(&mut self, link: LinkId, out: &mut Outputs) {
         let sid = self.observers.get(&link).and_then(|observer| observer.sid);
@@ -105,7 +105,8 @@ impl ObserverMaster {
         }
     }
 
-    /// Whether a request of `session` may come through this observer.
+    /// Whether the observer on `link` may forward requests for `session`, that is, the session has not reconnected
+    /// elsewhere.
     fn acts_through(&self, session: SessionId, link: LinkId) -> bool {
         let sid = self.observers.get(&link).and_then(|observer| observer.sid);
         self.through
@@ -126,7 +127,7 @@ fn drop_observer(
 }
 
 impl Learner {
-    /// Accepts observers from here on, if the config wants that of followers.
+    /// Opens the observer master port, if this server is a follower and `observerMasterPort` is set.
     pub(super) fn open_to_observers(&mut self, local: &Local, out: &mut Outputs) {
         if local.cfg.observer_masters && !self.observer {
             self.observer_master = Some(ObserverMaster::default());
@@ -134,7 +135,7 @@ impl Learner {
         }
     }
 
-    /// The role ends: observers look for a leader, too.
+    /// Closes the observer master port and all observer links, so that the observers return to LOOKING.
     pub(super) fn close_to_observers(&mut self, out: &mut Outputs) {
         let Some(observer_master) = self.observer_master.take() else {
             return;
@@ -146,7 +147,7 @@ impl Learner {
         }
     }
 
-    /// The observers, for whoever asks how this server is.
+    /// Returns the status of each observer that this follower serves.
     pub(crate) fn observers(&self) -> Vec<LearnerStatus> {
         let observers = self
             .observer_master
@@ -168,7 +169,7 @@ impl Learner {
         observers.filter_map(status).collect()
     }
 
-    /// Somebody connected to the port for observers.
+    /// Registers a new connection on the observer master port, or closes it if this server is not an observer master.
     pub(crate) fn observer_connected(
         &mut self,
         link: LinkId,
@@ -193,7 +194,7 @@ impl Learner {
         observer_master.observers.insert(link, observer);
     }
 
-    /// The connection of an observer ended.
+    /// Removes an observer whose connection has closed.
     pub(crate) fn observer_closed(&mut self, link: LinkId) {
         if let Some(observer_master) = &mut self.observer_master {
             observer_master.observers.remove(&link);
@@ -206,7 +207,7 @@ impl Learner {
         }
     }
 
-    /// Something came from an observer, whatever it is.
+    /// Restarts the timeout of the observer on `link` because data of any kind has arrived on it.
     pub(super) fn hears_observer(&mut self, link: LinkId, local: &Local, now: Now) {
         let observers = self
             .observer_master
@@ -217,7 +218,7 @@ impl Learner {
         }
     }
 
-    /// Says to the observers that this server is there.
+    /// Sends a heartbeat to each serving observer that supports heartbeats.
     pub(super) fn beat_for_observers(&self, local: &Local, out: &mut Outputs) {
         let observers = self
             .observer_master
@@ -233,7 +234,7 @@ impl Learner {
         }
     }
 
-    /// A packet of an observer. What it may not send at this point costs its connection only.
+    /// Handles a packet from an observer. A packet that is invalid in the link's state closes only that link.
     pub(crate) fn observer_packet(
         &mut self,
         link: LinkId,
@@ -284,7 +285,7 @@ impl Learner {
         }
     }
 
-    /// A packet of an observer in broadcast.
+    /// Handles a packet from an observer in the broadcast phase.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -324,12 +325,13 @@ impl Learner {
             Packet::Sessions(SessionPacket::Renew(touched)) => {
                 self.renew(Renewer::Learner(link), touched, local, out);
             }
-            // As Apache does: what this server does not know is no reason to part.
+            // Ignore unknown or unexpected packets and keep the link, as Apache does.
             _ => {}
         }
     }
 
-    /// The leader has all trees compared, and this server those of its observers with its own.
+    /// Passes the leader's digest request on to the observers, and saves this server's verified digest to compare with
+    /// their replies.
     pub(super) fn ask_observers(&mut self, out: &mut Outputs) {
         let Some(observer_master) = &mut self.observer_master else {
             return;
@@ -343,8 +345,8 @@ impl Learner {
         }
     }
 
-    /// An observer says something about its tree. It has no voice in what is right: that is what the leader and this
-    /// server have.
+    /// Handles an observer's digest or its report of a mismatch. The observer has no vote: it is outvoted if it differs
+    /// from the digest that the leader and this server share.
     fn compare_observer(
         &mut self,
         link: LinkId,
@@ -393,16 +395,16 @@ impl Learner {
             Some(OpCode::Sync) => {
                 return self.sync(Syncing::ObserverLink(link), request, local, out);
             }
-            // They ask for no owner.
+            // Forward createSession and closeSession without checking the session's owner.
             Some(OpCode::CloseSession | OpCode::CreateSession) => {}
-            // The client acts through another server by now and waits for no answer here.
+            // Drop the request: the client has moved to another server and no longer expects a reply here.
             _ if !observer_master.acts_through(request.session, link) => return,
             _ => {}
         }
         self.forward(request, out);
     }
 
-    /// The leader's answer about a session: to an observer, or to this server's own client.
+    /// Handles the leader's reply to REVALIDATE, for an observer or for one of this server's own clients.
     pub(super) fn revalidated(
         &mut self,
         session: SessionId,
@@ -420,7 +422,7 @@ impl Learner {
             Asked::Client(who) => {
                 let move_id = local.moves.latest(session);
                 local.clients.revalidated(who.conn, move_id);
-                // The client hears of it when the sync behind its question is through.
+                // The client gets the result only when the sync sent after the REVALIDATE completes.
                 if local.cfg.bugs.settles_before_sync() {
                     local.settle_session(who.conn, valid, out);
                 }
@@ -432,7 +434,7 @@ impl Learner {
         out.push(Output::ToLink { link, packet });
     }
 
-    /// Tells the observers what was committed and is applied here.
+    /// Sends a transaction that this server has just committed and applied to its observers.
     pub(super) fn tell_observers(
         &mut self,
         entry: &Entry,
@@ -463,7 +465,8 @@ impl Learner {
         sync_observers(observer_master, local, out);
     }
 
-    /// The leader pinged: observers are asked for signs of life in the same rhythm.
+    /// Pings the observers to collect their session touches, and drops those that have timed out. Runs on each regular
+    /// PING from the leader.
     pub(super) fn ping_observers(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         let Some(observer_master) = &mut self.observer_master else {
             return;
@@ -491,7 +494,7 @@ impl Learner {
         }
     }
 
-    /// Passes a session packet of the leader on to the observers that have a move table.
+    /// Relays a session packet from the leader to the observers that support such packets.
     pub(super) fn relay_to_observers(&self, packet: &SessionPacket, out: &mut Outputs) {
         let observers = self.observer_master.iter().flat_map(|m| &m.observers);
         for (link, observer) in observers {
@@ -501,7 +504,7 @@ impl Learner {
         }
     }
 
-    /// A sync of an observer is through.
+    /// Sends SYNC to an observer whose forwarded sync has completed.
     pub(super) fn observer_synced(&self, link: LinkId, out: &mut Outputs) {
         if self
             .observer_master
@@ -514,7 +517,7 @@ impl Learner {
     }
 }
 
-/// An observer introduces itself.
+/// Handles OBSERVERINFO, the first packet from an observer, and replies with LEADERINFO. An error closes the link.
 fn observer_info(
     observer: &mut ObserverLink,
     link: LinkId,
@@ -540,8 +543,8 @@ fn observer_info(
     Ok(())
 }
 
-/// Synchronizes observers that wait for it, but for those that are ahead of this server: what they
-/// have is committed, and comes here, too.
+/// Synchronizes the waiting observers. An observer with later transactions of this epoch keeps waiting: they are
+/// committed, so this server will receive them too.
 fn sync_observers(observer_master: &mut ObserverMaster, local: &Local, out: &mut Outputs) {
     let epoch = local.epochs.current;
     let applied = local.db.last_applied();

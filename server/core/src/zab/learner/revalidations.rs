@@ -1,8 +1,7 @@
-//! What the leader was asked about sessions that came back, until it answered.
+//! Tracks the REVALIDATE requests that a learner sends to the leader for reconnecting sessions.
 //!
-//! Answers name the session only, and come in the order of the questions. A client may be back for
-//! the second time before the first answer is here, and the answers may differ: each is for the
-//! connection that it was asked for.
+//! Replies carry only the session id and arrive in request order. A client may reconnect again before the first reply
+//! arrives, and the two replies may differ, so each is matched to the connection that it was requested for.
 
 use std::collections::VecDeque;
 
@@ -11,12 +10,12 @@ use zk_wire::SessionId;
 use crate::io::{ConnId, LinkId};
 use crate::request::clients::Returning;
 
-/// Who asked.
+/// The origin of a pending REVALIDATE request.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Asked {
-    /// This server, for a client of its own.
+    /// A client that reconnected to this server.
     Client(Returning),
-    /// An observer of this server.
+    /// An observer that forwarded the request to this observer master.
     ObserverLink(SessionId, LinkId),
 }
 
@@ -29,27 +28,27 @@ impl Asked {
     }
 }
 
-/// The questions.
+/// The session revalidations in flight on a learner.
 #[derive(Debug, Default)]
 pub(super) struct Revalidations {
-    /// Without an answer, oldest first.
+    /// Requests that the leader has not answered yet, oldest first.
     open: VecDeque<Asked>,
-    /// Clients whose sync is under way, and whether their session lives.
+    /// Reconnecting clients that now wait only for their sync, each with whether its session is valid.
     answered: VecDeque<(Returning, bool)>,
 }
 
 impl Revalidations {
-    /// The leader is asked.
+    /// Records a REVALIDATE request that is being sent to the leader.
     pub(super) fn asked(&mut self, asked: Asked) {
         self.open.push_back(asked);
     }
 
-    /// The session of this client needs no answer of the leader.
+    /// Records a reconnecting client whose session is local, and therefore valid without asking the leader.
     pub(super) fn is_alive(&mut self, who: Returning) {
         self.answered.push_back((who, true));
     }
 
-    /// The leader answers about `session`; gives who had asked.
+    /// Matches the leader's reply to the oldest pending request for `session`, and returns that request's origin.
     pub(super) fn answered(&mut self, session: SessionId, valid: bool) -> Option<Asked> {
         let at = self.open.iter().position(|a| a.session() == session)?;
         let asked = self.open.remove(at)?;
@@ -59,8 +58,7 @@ impl Revalidations {
         Some(asked)
     }
 
-    /// The sync behind the question for this connection is through; gives the client, and whether its session
-    /// lives.
+    /// Removes the client on `conn`, whose sync has completed, and returns it with whether its session is valid.
     pub(super) fn synced(&mut self, conn: ConnId) -> Option<(Returning, bool)> {
         let at = self.answered.iter().position(|(who, _)| who.conn == conn)?;
         self.answered.remove(at)

@@ -1,4 +1,4 @@
-//! Live traffic: PROPOSAL, COMMIT, INFORM, PING, REVALIDATE, SYNC; and this server's clients.
+//! The learner's broadcast phase: handles packets from the leader, and forwards the requests of this server's clients.
 
 use bytes::Bytes;
 use zk_wire::client::OpCode;
@@ -25,7 +25,7 @@ use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Learner {
-    /// A packet in broadcast.
+    /// Handles a packet from the leader in the broadcast phase.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -60,7 +60,8 @@ impl Learner {
                 self.apply(&entry, None, local, now, out)
             }
             Packet::Ping { zxid } => {
-                // Probes can be frequent, and each report makes the next read of a session take the lock.
+                // Report session touches only for regular PINGs. Confirmation probes can be frequent, and after each
+                // report a session's next read needs the exclusive lock to touch it again.
                 let mut touched = Vec::new();
                 if probe_round(zxid).is_none() {
                     self.ping_observers(local, now, out);
@@ -88,12 +89,13 @@ impl Learner {
                 self.session_packet(packet, local, out);
                 Ok(())
             }
-            // As Apache does: what this server does not know is no reason to part.
+            // Ignore unknown or unexpected packets and keep the link, as Apache does.
             _ => Ok(()),
         }
     }
 
-    /// Sends the reply to a ping. Touches that do not fit go ahead, in replies to no ping.
+    /// Replies to a PING with the `touched` sessions. Touches that do not fit in one packet are sent first, in extra
+    /// replies with zxid 0.
     fn answer_ping(&self, zxid: Zxid, mut touched: Vec<(SessionId, i32)>, out: &mut Outputs) {
         let link = self.link;
         while touched.len() > SESSIONS_PER_PACKET {
@@ -108,8 +110,8 @@ impl Learner {
         out.push(Output::ToLink { link, packet });
     }
 
-    /// Leaves the leader if the backlog of the disk is too large, and the quorum does not wait for it. The server joins
-    /// again when its disk has caught up.
+    /// Ends the role if the disk backlog exceeds its limit while the quorum commits without this server. The server
+    /// rejoins once its disk has caught up.
     fn check_disk(&self, local: &Local, out: &mut Outputs) -> Result<(), RoleOver> {
         let is_committed = |zxid| zxid <= local.db.last_applied();
         if local.disk.backlog_bytes() <= local.cfg.limits.disk_backlog_bytes
@@ -122,8 +124,8 @@ impl Learner {
         Err(RoleOver("its disk is too far behind".into()))
     }
 
-    /// The leader transfers the leadership: to this server, if it has everything and all of it is
-    /// committed, or to another.
+    /// Handles a leadership transfer packet. This server accepts an offer only if it is a voter that has logged and
+    /// committed all of the leader's transactions.
     fn transfer(
         &mut self,
         step: Transfer,
@@ -133,8 +135,8 @@ impl Learner {
         let (leader, why) = match step {
             Transfer::Offer(zxid) => {
                 let me = local.cfg.sid;
-                // What was before the epoch, every learner that serves has: as a log, or as a snapshot of
-                // the leader's, which says that it is of the beginning of the epoch.
+                // Treat all zxids up to the start of this epoch as equal. Every serving learner has the earlier
+                // history, but one that received it as a snapshot has (epoch, 0) as its last zxid.
                 let begin = Zxid::new(local.epochs.current, 0);
                 let level =
                     local.last_logged.max(begin) == zxid.max(begin) && self.pending.is_empty();
@@ -178,7 +180,7 @@ impl Learner {
         Err(RoleOver(why))
     }
 
-    /// Tells the leader that its transactions leave another tree here, now and then while they do.
+    /// Reports a pending digest mismatch to the leader, at most once per `syncLimit` ticks.
     pub(super) fn tell_if_it_differs(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         if !std::mem::take(&mut local.worth.differs) || now.mono < self.differs_again_at {
             return;
@@ -190,7 +192,8 @@ impl Learner {
         });
     }
 
-    /// The leader finds out whose data is right.
+    /// Handles a digest comparison packet from the leader: replies with this server's digest, or ends the role if
+    /// outvoted.
     fn compare(
         &mut self,
         step: Comparison,
@@ -219,7 +222,7 @@ impl Learner {
         }
     }
 
-    /// Logs a proposal; acknowledged when it is durable.
+    /// Appends a proposal to the log. A follower acknowledges it once it is durable.
     pub(super) fn log_proposal(
         &mut self,
         entry: Entry,
@@ -244,7 +247,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Applies the oldest proposal, which a quorum has.
+    /// Handles COMMIT: applies the oldest pending proposal, and ends the role if that is not `zxid`.
     pub(super) fn commit(
         &mut self,
         zxid: Zxid,
@@ -268,8 +271,8 @@ impl Learner {
         }
     }
 
-    /// Applies what a quorum has. A session that begins counts as alive on every server, so that no
-    /// slow first answer costs it its time.
+    /// Applies a committed transaction, and activates the new config if it is a reconfiguration. Every learner touches
+    /// a newly created session, so that a slow connect response does not use up the session's timeout.
     fn apply(
         &mut self,
         entry: &Entry,
@@ -309,7 +312,7 @@ impl Learner {
         });
     }
 
-    /// A request of one of this server's clients that the leader has to see.
+    /// Forwards a write or sync from one of this server's clients to the leader.
     pub(crate) fn submit(&mut self, submission: Submission, local: &mut Local, out: &mut Outputs) {
         let Submission {
             conn,
@@ -338,7 +341,7 @@ impl Learner {
         }
     }
 
-    /// A new session of one of this server's clients.
+    /// Forwards a createSession for one of this server's clients to the leader.
     pub(crate) fn create_session(
         &mut self,
         session: SessionId,
@@ -360,9 +363,9 @@ impl Learner {
         );
     }
 
-    /// A client of this server comes back with its session: the leader decides. It goes on when a
-    /// sync behind that is through: then whatever its earlier connections had asked, from wherever,
-    /// is applied here or was refused.
+    /// Asks the leader to revalidate the session of a client that reconnected to this server, then syncs. The client
+    /// resumes after that sync, when all requests of its earlier connections, on any server, are applied here or were
+    /// rejected.
     pub(crate) fn reopen_session(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
         if let Some(observer_master) = &mut self.observer_master {
             observer_master.returns_to(who.session, local.cfg.sid);
@@ -372,13 +375,13 @@ impl Learner {
         self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
     }
 
-    /// The same for a session that nobody else knows.
+    /// Resumes a local session, which only this server knows, after a sync but without revalidation by the leader.
     pub(crate) fn return_local(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
         self.revalidations.is_alive(who);
         self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
     }
 
-    /// Asks the leader whether a session lives, and may act through this server.
+    /// Sends REVALIDATE, which asks the leader whether `session` is alive and makes this server its owner.
     pub(super) fn ask_about(&self, session: SessionId, timeout_ms: i32, out: &mut Outputs) {
         let packet = Packet::Revalidate {
             session,
@@ -390,7 +393,8 @@ impl Learner {
         });
     }
 
-    /// Asks to be let go: the leader answers when a quorum follows without this server.
+    /// Announces to the leader that this server is about to shut down. The leader replies once it has a quorum without
+    /// this server.
     pub(crate) fn leave(&self, out: &mut Outputs) {
         if self.leader_supports_transfer && matches!(self.stage, Stage::Serving) {
             out.push(Output::ToLink {
@@ -400,12 +404,12 @@ impl Learner {
         }
     }
 
-    /// Whether the next ping has a sign of life of this session already.
+    /// Whether a touch of `session` with this timeout is already queued for the next PING reply.
     pub(crate) fn is_touched(&self, session: SessionId, timeout_ms: i32) -> bool {
         matches!(self.stage, Stage::Serving) && self.touched.get(&session) == Some(&timeout_ms)
     }
 
-    /// A sign of life of a session, sent with the next ping.
+    /// Queues a touch of `session` for the next PING reply to the leader.
     pub(crate) fn touch_session(&mut self, session: SessionId, timeout_ms: i32) {
         if matches!(self.stage, Stage::Serving) {
             self.touched.insert(session, timeout_ms);
