@@ -1,7 +1,8 @@
-//! What is there: the StatefulSets, the pods, their zones, and what the servers say themselves.
+//! Reads the current state of an ensemble: its Kubernetes objects, the zones of its pods, and each server's status
+//! report.
 //!
-//! All of it is read anew in each reconcile, past any cache, because the planner takes pods away
-//! by it. A server that stays silent is part of the observation.
+//! Every reconcile reads from the API server and not from a cache, because the planner deletes pods based on the
+//! result. An unreachable server is not an error: its pod just has no report.
 
 mod changes;
 mod containers;
@@ -56,69 +57,69 @@ use super::validate::tls::CertificateSource;
 use super::validate::volumes::VolumeSpec;
 use crate::members::{MemberReport, Members};
 
-/// Label of nodes, and with newer Kubernetes of pods, that names their zone.
+/// Well-known zone label of nodes. Newer Kubernetes versions also copy it to pods.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// What was found of one ensemble.
+/// The observed state of one ensemble, which is the input of the planner.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The StatefulSet of the voters; `None` before it was made.
+    /// The StatefulSet of the voters; `None` if it does not exist.
     pub voter_set: Option<ServerSet>,
-    /// Pods of voters by server id.
+    /// Voter pods by server id.
     pub voters: BTreeMap<u8, ServerPod>,
-    /// Volumes of voters by server id.
+    /// Data volumes of the voters, by server id.
     pub volumes: BTreeMap<u8, ServerVolume>,
-    /// Their separate log volumes.
+    /// Separate transaction log volumes of the voters, by server id.
     pub log_volumes: BTreeMap<u8, ServerVolume>,
-    /// Claims of voters that are being deleted.
+    /// Names of the voters' PersistentVolumeClaims that are being deleted.
     pub leaving_claims: Vec<String>,
-    /// The observers by zone: of all that are wanted, and of others that have pods still.
+    /// Observers by zone, for the zones in the spec and the former zones that the status still lists.
     pub observers: BTreeMap<String, ObserverPods>,
-    /// The server whose files are backed up, and the agent beside it.
+    /// The backup server and its upload agent.
     pub backup: BackupPod,
-    /// The ensemble that this one is or was migrated from.
+    /// The source ensemble of a current or finished migration.
     pub old: OldEnsemble,
-    /// Certificates, where there is TLS.
+    /// The state of the certificates; `None` if TLS is off.
     pub certificates: Option<Certificates>,
-    /// How the Services are reached that are there, by name.
+    /// The addresses and ports at which the existing Services are exposed, by Service name.
     pub services: BTreeMap<String, Exposure>,
-    /// Objects of the ensemble that are not wanted any more.
+    /// Objects of the ensemble that the spec no longer needs.
     pub to_prune: Vec<Prunable>,
-    /// Versions of the objects that were read, by "Kind name": nothing is written over anything else.
+    /// The `resourceVersion` of each owned object, keyed by "Kind name". Writes are conditional on these versions.
     pub versions: BTreeMap<String, String>,
-    /// Objects that carry our names but belong to someone else, as "Kind name".
+    /// Objects that have a name the ensemble needs but are not owned by it, as "Kind name".
     pub foreign: Vec<String>,
-    /// Those of an earlier ensemble of this name, which Kubernetes is about to delete.
+    /// Objects of a deleted ensemble of the same name that await garbage collection, as "Kind name".
     pub of_earlier: Vec<String>,
 }
 
-/// The observers of one zone.
+/// The StatefulSet and the pods of the observers in one zone.
 #[derive(Clone, Debug, Default)]
 pub struct ObserverPods {
-    /// Their StatefulSet; `None` before it was made.
+    /// The observers' StatefulSet; `None` if it does not exist.
     pub set: Option<ServerSet>,
-    /// Pods by server id.
+    /// Observer pods by server id.
     pub pods: BTreeMap<u8, ServerPod>,
 }
 
-/// The server whose files are backed up, and the agent beside it.
+/// The backup pod: a non-voting server, and a sidecar agent that uploads the server's files.
 #[derive(Clone, Debug, Default)]
 pub struct BackupPod {
-    /// Its StatefulSet; `None` before it was made.
+    /// The StatefulSet of the backup server; `None` if it does not exist.
     pub set: Option<ServerSet>,
-    /// Its pod.
+    /// The pod of the backup server, if it exists.
     pub pod: Option<ServerPod>,
-    /// How the agent ended last, with its last words.
+    /// Exit code and termination message of the backup agent's last exit, if that exit was a failure.
     pub end: Option<String>,
-    /// What the agent says; `None` when it did not answer.
+    /// The backup agent's status report; `None` if the agent did not answer.
     pub report: Option<BackupPage>,
 }
 
-/// Reads the object itself; `None` when there is nothing to do for it any more.
+/// Fetches the `ZkEnsemble`. Returns `None` if it does not exist or is being deleted.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if the request to the API server fails.
 pub async fn object(
     client: &Client,
     namespace: &str,
@@ -129,11 +130,11 @@ pub async fn object(
     Ok(object.filter(|object| object.metadata.deletion_timestamp.is_none()))
 }
 
-/// Reads everything about the ensemble but the object itself.
+/// Reads the Kubernetes objects of the ensemble and queries its servers for their status.
 ///
 /// # Errors
 ///
-/// When the API server does not answer. Silent servers are no error.
+/// Fails if a request to the API server fails. An unreachable server is not an error.
 pub async fn cluster<M: Members>(
     client: &Client,
     members: &M,
@@ -206,7 +207,8 @@ pub async fn cluster<M: Members>(
     Ok(observed)
 }
 
-/// Reads the ensemble that this one is or was migrated from, and notes the EndpointSlices for its Services.
+/// Observes the source ensemble of a migration. Adds the EndpointSlices that the operator created for the old Services
+/// to `found`, and the obsolete slices to `to_prune`.
 async fn old_ensemble<M: Members>(
     client: &Client,
     members: &M,
@@ -217,7 +219,8 @@ async fn old_ensemble<M: Members>(
     let Some(spec) = &ensemble.migration else {
         return Ok(OldEnsemble::default());
     };
-    // Kubernetes copies the labels of the ensemble's own Services to their slices.
+    // The label selector also matches slices that Kubernetes manages, because they inherit the labels of the ensemble's
+    // Services. Keep only the slices that the ensemble owns.
     let mut slices = list::<EndpointSlice>(client, ensemble, "list the EndpointSlices").await?;
     slices.retain(|slice| is_ours(&slice.metadata, ensemble));
     let old = Box::pin(old::observe(client, members, (ensemble, spec), &slices)).await?;
@@ -239,7 +242,7 @@ async fn old_ensemble<M: Members>(
     Ok(old)
 }
 
-/// Adds what nodes, servers and the agent of the backup say.
+/// Adds the zones of the nodes and the status reports of the servers and the backup agent to `observed`.
 async fn hear<M: Members>(
     client: &Client,
     members: &M,
@@ -263,7 +266,7 @@ async fn hear<M: Members>(
 }
 
 impl Observed {
-    /// All pods, voters first.
+    /// Iterates over the voter pods and then the observer pods. Excludes the backup pod.
     pub fn servers(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
         let observers = self.observers.values().flat_map(|group| &group.pods);
         self.voters
@@ -272,7 +275,7 @@ impl Observed {
             .map(|(id, pod)| (*id, pod))
     }
 
-    /// The data volumes and then the log volumes, each with its server id and its part of the spec.
+    /// Iterates over the data volumes and then the log volumes, each with its server id and its `VolumeSpec`.
     pub fn all_volumes<'a>(
         &'a self,
         ensemble: &'a ValidatedEnsemble,
@@ -283,12 +286,12 @@ impl Observed {
         by_spec.flat_map(|(spec, volumes)| volumes.iter().map(move |(id, v)| (*id, v, spec)))
     }
 
-    /// Whether nothing of the voters is there.
+    /// Whether neither the voters' StatefulSet nor any voter pod exists.
     pub fn is_new(&self) -> bool {
         self.voter_set.is_none() && self.voters.is_empty()
     }
 
-    /// All pods, including that of the backup.
+    /// Iterates over the voter, observer and backup pods.
     pub fn all(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
         let backup = self.backup.pod.iter().map(|pod| (BACKUP_ID, pod));
         self.servers().chain(backup)
@@ -308,8 +311,8 @@ impl Observed {
     }
 }
 
-/// What is in the Secrets with certificates, and the metadata of what is to be the ensemble's own of them, by
-/// "Kind name".
+/// Reads the certificate Secrets. Also returns the metadata of the certificate objects that the ensemble should own,
+/// keyed by "Kind name".
 async fn certificates(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -334,7 +337,7 @@ async fn certificates(
     })
 }
 
-/// The zones that are to have observers, and those that had some, with the first id of each.
+/// Maps each current or former observer zone to its first server id.
 fn zones(ensemble: &ValidatedEnsemble) -> BTreeMap<String, u8> {
     let recorded = ensemble.observers.recorded.iter();
     let recorded = recorded.map(|zone| (zone.name.clone(), zone.id_base));
@@ -343,7 +346,7 @@ fn zones(ensemble: &ValidatedEnsemble) -> BTreeMap<String, u8> {
     recorded.chain(wanted).collect()
 }
 
-/// The StatefulSets of the ensemble, and whatever has the name of one that is wanted.
+/// Lists the StatefulSets with the ensemble's labels, plus any other StatefulSet that has a name the ensemble needs.
 async fn server_sets(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -366,7 +369,7 @@ async fn server_sets(
     Ok(sets)
 }
 
-/// Everything of one kind that was made for the ensemble.
+/// Lists the objects of kind `K` that carry the ensemble's labels.
 async fn list<K>(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -395,7 +398,8 @@ fn is_of_earlier(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
     })
 }
 
-/// What was found of the objects that carry our names.
+/// Classifies the objects that have the ensemble's names by owner: this ensemble, a deleted predecessor, or someone
+/// else.
 #[derive(Default)]
 struct Found {
     versions: BTreeMap<String, String>,
@@ -404,8 +408,8 @@ struct Found {
 }
 
 impl Found {
-    /// Notes an object; true when it is there and belongs to the ensemble. Others are in the way:
-    /// server-side apply would take over what somebody else made.
+    /// Classifies an object by its owner, and returns true if it exists and the ensemble owns it. Any other owner
+    /// blocks the reconcile, because server-side apply would take over the object.
     fn note(
         &mut self,
         what: String,
@@ -429,7 +433,8 @@ impl Found {
     }
 }
 
-/// Everything but the StatefulSets, by "Kind name".
+/// Fetches the metadata of the ensemble's ConfigMap, PodDisruptionBudgets, Services and NetworkPolicy, keyed by "Kind
+/// name".
 async fn other_objects(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -447,7 +452,7 @@ async fn other_objects(
     Ok([config, budgets, services, policy].concat())
 }
 
-/// Looks for each of these objects, by "Kind name".
+/// Fetches the metadata of each named object, keyed by "Kind name". A missing object yields `None`.
 async fn all<K>(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -481,7 +486,7 @@ where
     Ok(found.map(|object| object.metadata))
 }
 
-/// Zones of the nodes that servers are bound to and whose pods do not carry the zone themselves.
+/// Maps node names to zones, for the nodes of those server pods that have no zone label themselves.
 async fn zones_of_nodes(
     client: &Client,
     observed: &Observed,
@@ -503,7 +508,7 @@ async fn zones_of_nodes(
     Ok(zones.into_iter().flatten().collect())
 }
 
-/// Asks all servers that have an address, at the same time.
+/// Concurrently fetches the status report of every server whose pod has an IP address and is not terminating.
 async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, MemberReport> {
     let asked = observed.all().filter(|(_, server)| !server.terminating);
     let answers = join_all(asked.filter_map(|(id, server)| {
@@ -526,7 +531,7 @@ async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, M
     answers.into_iter().flatten().collect()
 }
 
-/// Asks the agent how the backup is, where there is one.
+/// Fetches the backup agent's status report; `None` if the agent is absent or unreachable.
 async fn ask_backup<M: Members>(members: &M, observed: &Observed) -> Option<BackupPage> {
     let pod = observed
         .backup

@@ -1,13 +1,64 @@
-//! The safety brain: from what is wanted and what was found to what it means and at most one step.
+//! The planner: decides the next safe step that brings an ensemble closer to its spec.
 //!
-//! Pure: the same arguments give the same plan. At most one step at a time, and none that could cost
-//! the quorum while there is one: `formation.rs` begins an ensemble, `scale.rs` changes its members,
-//! `rollout.rs` restarts pods of voters, `observers.rs` those of observers and `backup.rs` that of the backup,
-//! `volumes.rs` lets volumes grow, `conditions.rs` says what all of it means.
+//! # The problem
 //!
-//! `settings.rs` looks at what servers take while they run. `replace.rs` says who is to vote while a voter is lost.
-//! `recovery.rs` continues from one server where no quorum has data any more, if a person asks for it.
-//! `migration.rs` takes the place of all of them while the votes of a running ensemble move to this one.
+//! A ZooKeeper ensemble is available only while a majority of its voters is in sync with a leader, and it keeps
+//! acknowledged writes only if servers that lost their data cannot outvote the others. The StatefulSet controller knows
+//! nothing of leaders, quorums or membership. So the StatefulSets use `OnDelete`, and the planner orders restarts,
+//! membership changes and volume expansions. It must do so although servers may be unreachable, an observation may be
+//! stale, the spec may change midway, and the operator may be killed at any point.
+//!
+//! # The algorithm
+//!
+//! `plan` is a pure function of the spec with the recorded status, the observed state, and the time. It keeps no queue
+//! of work: every reconcile derives the progress anew. It returns a `Plan` with the conditions, the state to record in
+//! the status, the parameters of the desired objects (such as the replica count), and at most one `Step`. The caller
+//! records the state, applies the objects, and only then executes the step.
+//!
+//! While a migration is in progress, `migration.rs` has its own rules. Otherwise `peer_tls.rs` advances the TLS phase
+//! if it can, `quorum.rs` derives the leader and the membership from the servers' reports, and each rule below may
+//! propose a step. The first proposal wins:
+//!
+//! 1. Scale down old servers that reappear after a finished migration (`migration.rs`).
+//! 2. Restart a server that still uses a config from before a forced recovery (`recovery.rs`).
+//! 3. Bootstrap a new ensemble (`bootstrap.rs`).
+//! 4. Remove or replace a voter (`scale.rs`, `replace.rs`). A leaving voter need not be restarted first.
+//! 5. Restart an outdated pod: a voter (`rollout.rs`), else an observer (`observers.rs`), else the backup server
+//!    (`backup.rs`). Healthy voters wait for the observers, which act as canaries.
+//! 6. Add a voter, once no voter pod is outdated (`scale.rs`).
+//! 7. Expand a volume, restart its pod to finish the resize, or recreate the StatefulSet (`volumes.rs`).
+//!
+//! There is no step while the ensemble is suspended, and only rule 1 applies while TLS lacks a usable certificate.
+//! Paused updates, a closed update window or rejected settings (`settings.rs`) can hold back a winning restart; no
+//! later rule runs in its place. `conditions.rs` then reports the step, or the reason for waiting.
+//!
+//! # Invariants
+//!
+//! - A rollout restarts an in-sync voter only if all voters are in sync and no reconfiguration is in progress. Every
+//!   voter must also have been ready for `STABILIZATION_S`, except outdated unready voters, which go first. Within the
+//!   unready and the ready group, the leader goes last.
+//! - The membership changes by one reconfiguration at a time, through the leader. A server gets a vote only when it is
+//!   in sync, and the replica count always covers every voter of the current config.
+//! - Empty servers are allowed to vote only by the bootstrap, which never runs again once a leader is recorded.
+//! - A voter is not removed for being unreachable, unless the user has set `replaceUnavailableAfter`.
+//! - A lost quorum is overridden only on request, and only if the voters that have data, together with the unreachable
+//!   servers that the user has not abandoned, are fewer than a quorum.
+//! - In a migration, the old and the new server with the same id never vote at the same time. An admission policy keeps
+//!   others from starting the old server again, unless the user has accepted the risk of migrating without it.
+//! - Every step carries a precondition (UID, `resourceVersion`, config version or instance id), so it cannot hit a
+//!   different pod, object version, config or server process than the observed one.
+//!
+//! `random_tests.rs` runs the planner against a simulated cluster with faults and stale observations.
+//!
+//! # Left out
+//!
+//! - All I/O. The caller issues certificates, applies and prunes objects, and may postpone a step, for example when a
+//!   dry run shows that a deleted pod could not be recreated.
+//! - Leader election. The servers elect a leader, and a leader that is stopped transfers leadership itself.
+//! - Automatic rollback. A rollout whose new template does not run stalls until the user corrects or reverts the spec.
+//! - Deleting or shrinking volumes, and moving voters between zones. Those are left to the user.
+//! - Failures between the observation and the step. If another voter fails in that interval, a restart can still cost
+//!   the quorum until one of the two is back.
 
 mod backup;
 mod conditions;
@@ -47,59 +98,60 @@ use super::membership::Membership;
 use super::observe::{Observed, ServerPod};
 use super::validate::ValidatedEnsemble;
 
-/// How long every voter must have been ready before the next one may go: a server that dies soon
-/// after its start must be seen dying first.
+/// Seconds for which every voter must have been ready before the next restart, so that a server that crashes soon after
+/// starting is noticed first.
 const STABILIZATION_S: i64 = 10;
 
-/// How long a pod may take to serve before a rollout counts as stalled.
+/// Seconds that a pod may take to serve clients before the rollout counts as stalled.
 const PROGRESS_DEADLINE_S: i64 = 600;
 
-/// How long pods may take to start before their absence is called a fault.
+/// Seconds that a pod may take to start before it is reported as unavailable.
 const START_GRACE_S: i64 = 120;
 
-/// Interval while something moves; changes of objects come as events, roles of servers do not.
+/// Requeue interval while an operation is in progress. Object changes trigger a reconcile, but server roles must be
+/// polled.
 const REQUEUE_PROGRESSING: Duration = Duration::from_secs(5);
 
-/// Interval after a step that is over when it was taken: the next one need not wait.
+/// Requeue interval after a step that completes immediately, so that the next step can follow at once.
 const REQUEUE_AFTER_STEP: Duration = Duration::from_millis(500);
 
-/// Interval at rest.
+/// Requeue interval for a converged ensemble.
 pub(super) const REQUEUE_IDLE: Duration = Duration::from_secs(30);
 
-/// What was concluded.
+/// The planner's decisions for one reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// One condition for each condition.
+    /// The status conditions, at most one of each type.
     pub conditions: Vec<Condition>,
-    /// Id of the server that leads with a quorum.
+    /// Id of the leader, if there is one with a quorum.
     pub leader: Option<u8>,
-    /// The members, to be recorded before anything else is done.
+    /// The current membership. The caller saves it in the status before acting on the plan.
     pub members: Membership,
-    /// How the ensemble began, to be recorded likewise.
+    /// The bootstrap state. The caller saves it in the status before acting on the plan.
     pub formation: Formation,
-    /// What became of requests to recover, to be recorded likewise.
+    /// The outcome of the latest recovery request. The caller saves it in the status before acting on the plan.
     pub recovery: Option<Recovery>,
-    /// How far the migration is, to be recorded likewise.
+    /// The progress of the migration. The caller saves it in the status before acting on the plan.
     pub migration: Option<MigrationStatus>,
-    /// The phase of TLS between servers, to be recorded likewise.
+    /// The phase of TLS between servers. The caller saves it in the status before acting on the plan.
     pub peer_tls: PeerTlsPhase,
-    /// Number of pods of voters.
+    /// The replica count for the voters' StatefulSet.
     pub voter_replicas: u8,
-    /// What the StatefulSet of the voters says about their volumes.
+    /// The volume sizes and the retention policy for the voters' StatefulSet.
     pub claims: Claims,
-    /// The settings in the templates of pods.
+    /// The config hashes to put in the pod templates.
     pub config_hashes: ConfigHashes,
-    /// The one step to take now.
+    /// The step to execute in this reconcile, if any.
     pub step: Option<Step>,
-    /// What is being done; `None` at rest.
+    /// The operation in progress, such as a rolling update; `None` if there is none.
     pub operation: Option<Operation>,
-    /// Whether there is nothing to do, and nothing wrong with the servers.
+    /// Whether the ensemble has converged: there is no step to execute and the servers are healthy.
     pub rests: bool,
-    /// When to look again at the latest.
+    /// Maximum delay until the next reconcile.
     pub look_again: Duration,
 }
 
-/// Concludes what the observation means and what to do next.
+/// Computes the conditions and the next step from the spec and the observed state.
 pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let ensemble = &formation::begun(ensemble, observed);
     if let Some(spec) = ensemble.migrating() {
@@ -120,7 +172,8 @@ pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -
     )
 }
 
-/// The same, for pods of the templates with these fingerprints.
+/// Plans a reconcile outside of a migration. `template` returns the fingerprint of the desired pod template for a group
+/// of servers.
 fn plan_towards(
     ensemble: &ValidatedEnsemble,
     template: &dyn Fn(Servers<'_>) -> String,
@@ -142,7 +195,8 @@ fn plan_towards(
         &observers,
         now,
     );
-    // A voter that takes no part goes first, and an observer before one that does.
+    // A voter restart takes precedence. For healthy voters, `rollout::plan` proposes none until the observers are
+    // updated.
     let restart = backup::release(restart, observed).or(observer_restart);
     let restart = restart.or_else(|| backup::restart(ensemble, template, observed));
     let lost = replace::lost(ensemble, observed, &quorum, now);
@@ -160,7 +214,7 @@ fn plan_towards(
     let step = if ensemble.suspend || !startable {
         None
     } else {
-        // Nobody waits for a volume.
+        // Volume expansion has the lowest priority, so that it never delays another step.
         let step = choose_step(form, restart, &rollout, &scale).or(volumes.step);
         (recovery.step.or(step)).filter(|step| !is_held(step, &settings, hold.is_some()))
     };
@@ -201,7 +255,8 @@ fn plan_towards(
     }
 }
 
-/// Why no server that works is restarted now, whatever its template, as a reason and in words.
+/// Returns the condition reason and message if restarts of healthy servers are on hold: because of rejected settings,
+/// paused updates or a closed update window.
 fn hold(
     ensemble: &ValidatedEnsemble,
     settings: &Settings,
@@ -214,15 +269,19 @@ fn hold(
     ensemble.updates.hold(now)
 }
 
-/// Whether a step waits while rollouts are held. Who takes no part loses nothing, who is never ready has no clients,
-/// and a volume that grows is no rollout; but whoever is restarted has to start again.
+/// Whether `step` is a restart that must wait. `rollouts_held` is true while restarts of healthy servers are on hold.
+///
+/// A server that is down can always be restarted. Restarts that are not routine updates (a pod that never becomes
+/// ready, a volume resize, a recovery, a restore) wait only while the settings are rejected, because the server would
+/// not start again.
 fn is_held(step: &Step, settings: &Settings, rollouts: bool) -> bool {
     let Step::Restart { why, .. } = step else {
         return false;
     };
     match why {
         RestartReason::OutdatedAndAbsent => false,
-        // Others join it only then, and until they have, nobody relies on the ensemble.
+        // The restart after a restore ignores paused updates: the other voters join only afterwards, and until then no
+        // client relies on the ensemble.
         RestartReason::Restored
         | RestartReason::OutdatedAndUnready
         | RestartReason::VolumePending
@@ -234,7 +293,7 @@ fn is_held(step: &Step, settings: &Settings, rollouts: bool) -> bool {
     }
 }
 
-/// When to look again at the latest.
+/// Returns the maximum delay until the next reconcile.
 fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
     match step {
         Some(Step::Restart { .. } | Step::GrowVolume { .. }) => REQUEUE_PROGRESSING,
@@ -244,8 +303,8 @@ fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
     }
 }
 
-/// One at a time. Who is to go, or to be replaced, need not be restarted first; who is to come waits until
-/// nothing else is in motion.
+/// Picks one step by priority: bootstrap, removal or replacement of a voter, restart, addition of a voter. A leaving
+/// voter need not be restarted first, and an addition waits until the voters' rollout is done.
 fn choose_step(
     form: Option<Step>,
     restart: Option<Step>,
@@ -260,7 +319,7 @@ fn choose_step(
     form.or(removal).or(restart).or(addition)
 }
 
-/// Says what is still missing before `voter` counts as stable.
+/// Checks that `voter` serves clients and has been ready for `STABILIZATION_S`. The error describes what to wait for.
 fn wait_for_voter(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> Result<(), String> {
     let Some(voter) = voter else {
         return Err(format!("waiting for {pod} to be created"));
@@ -290,7 +349,7 @@ fn seconds_since(then: Timestamp, now: Timestamp) -> i64 {
     now.as_second() - then.as_second()
 }
 
-/// Tells how far a voter has come.
+/// Derives the `MemberState` for the status from a server's pod and report.
 pub fn member_state(voter: Option<&ServerPod>) -> MemberState {
     match voter {
         None => MemberState::Missing,

@@ -1,5 +1,7 @@
-//! In what a pod differs from the template that is there, in the words of the spec: what it is restarted for. Only
-//! what is in the template counts: others add to pods.
+//! Describes how a pod differs from its StatefulSet's current template, in terms of the `ZkEnsemble` spec, so that a
+//! restart can state its cause.
+//!
+//! Only values in the template are compared, because admission webhooks and Kubernetes itself add to pods.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,7 @@ use crate::ensemble::build::{
     SETTINGS_ANNOTATION,
 };
 
-/// Fields of a pod, and where a person changes them.
+/// The `PodSpec` fields to compare, each with the part of the `ZkEnsemble` spec that controls it.
 const FIELDS: [(&str, &str); 10] = [
     ("securityContext", "template"),
     ("serviceAccountName", "template"),
@@ -27,10 +29,10 @@ const FIELDS: [(&str, &str); 10] = [
     ("volumes", "volumes"),
 ];
 
-/// Fields of the server's container.
+/// The fields of the server container to compare, each with the name under which a change is reported.
 const SERVER_FIELDS: [(&str, &str); 2] = [("resources", "resources"), ("ports", "ports")];
 
-/// What changed since this pod was made; empty where that is not known.
+/// Lists the template changes since `pod` was created. Empty if the pod is up to date or the change is not recognized.
 pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
     let labels = pod.metadata.labels.as_ref();
     let revision = labels.and_then(|labels| labels.get("controller-revision-hash"));
@@ -65,14 +67,14 @@ pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
     changes
 }
 
-/// The settings that templates of this set were made with.
+/// Reads the StatefulSet annotation that records the settings of each of its template versions.
 pub(super) fn known_settings(set: &StatefulSet) -> KnownSettings {
     let annotations = set.metadata.annotations.as_ref();
     let known = annotations.and_then(|all| all.get(KNOWN_SETTINGS_ANNOTATION));
     known.map_or_else(KnownSettings::default, |text| KnownSettings::read(text))
 }
 
-/// The images of the server, where they differ.
+/// Returns the server image of the pod and that of the template, if they differ.
 fn images<'a>(pod: &'a Pod, template: &'a PodTemplateSpec) -> Option<(&'a str, &'a str)> {
     let image = |spec: &'a PodSpec| {
         let mut containers = spec.containers.iter();
@@ -83,7 +85,7 @@ fn images<'a>(pod: &'a Pod, template: &'a PodTemplateSpec) -> Option<(&'a str, &
     (was != is).then_some((was, is))
 }
 
-/// What annotations tell: settings, and that somebody asked for a restart.
+/// Lists the changes that show in annotations, such as changed config keys and a requested restart.
 fn annotations(pod: &Pod, template: &PodTemplateSpec, known: &KnownSettings) -> Vec<String> {
     let none = BTreeMap::new();
     let was = pod.metadata.annotations.as_ref().unwrap_or(&none);
@@ -95,7 +97,8 @@ fn annotations(pod: &Pod, template: &PodTemplateSpec, known: &KnownSettings) -> 
         .filter(|(key, value)| was.get(*key) != Some(*value))
     {
         match key.as_str() {
-            // It says which settings the operator was at, and nothing of what is in the pod.
+            // This annotation records a settings revision of the operator. It does not describe the pod's content, so
+            // it is not reported as a change.
             SETTINGS_ANNOTATION => {}
             CONFIG_ANNOTATION => {
                 let before = was.get(key).map_or("", String::as_str);
@@ -111,7 +114,7 @@ fn annotations(pod: &Pod, template: &PodTemplateSpec, known: &KnownSettings) -> 
     changes
 }
 
-/// Whether a part of a pod has all that the template asks for.
+/// Whether the JSON value `pod` recursively contains everything in `template`.
 fn holds(pod: &Value, template: &Value) -> bool {
     match (pod, template) {
         (_, Value::Null) => true,
@@ -143,7 +146,8 @@ mod tests {
         build(ensemble, &members, 3, &claims, &config_hashes, &zones).voters
     }
 
-    /// What is said of a pod from before, to which others have added something, after this change.
+    /// Creates a pod with an injected sidecar and toleration, applies `change` to the spec, and returns the reported
+    /// changes.
     fn after(change: impl FnOnce(&mut ValidatedEnsemble)) -> String {
         let mut ensemble = valid(3);
         let before = set(&ensemble, &KnownSettings::default());

@@ -1,60 +1,62 @@
-//! What the containers of a pod say keeps it from running. That of the server is found by its name: others may
-//! stand before it, and those that run beside it may be among the init containers.
+//! Derives from a pod's container statuses why the pod is not running.
+//!
+//! The server container is found by name and not by position, because sidecars may be injected before it. Native
+//! sidecars appear among the init containers.
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
 
 use crate::ensemble::build::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 
-/// Longest piece of a container's last words that is shown in status.
+/// Maximum number of characters of a container's error message that the status shows.
 const TROUBLE_LEN_MAX: usize = 240;
 
-/// Exit code of a container that was killed: it could not say why.
+/// Exit code after SIGKILL (128 + 9). A killed container had no chance to log a reason.
 const KILLED: i32 = 137;
 
-/// Stands for what was taken out.
+/// Marks the omitted middle of a shortened message.
 const GAP: &str = " [...] ";
 
-/// What a person has to do something about before a pod runs.
+/// A cause that keeps a pod from running and usually needs user action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The image of a container cannot be had.
+    /// A container image cannot be pulled.
     Image,
-    /// A container cannot be made as it is specified.
+    /// The kubelet cannot create or start a container as specified.
     Container,
-    /// A container ended by itself.
+    /// A container exited on its own.
     End,
-    /// A backup could not be restored.
+    /// The init container that restores a backup failed.
     Restore,
-    /// A container needed more memory than its limit.
+    /// A container exceeded its memory limit.
     Memory,
-    /// A container was killed, for example by its kubelet or with its node.
+    /// A container was killed, for example by the kubelet or by a node failure.
     Killed,
-    /// No node takes the pod.
+    /// The scheduler finds no node for the pod.
     Place,
 }
 
-/// What keeps a container from running.
+/// The reason why a container is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Trouble {
-    /// `None` while it may go over by itself.
+    /// `None` if the state may be transient, such as `ContainerCreating`.
     pub(super) fault: Option<Fault>,
-    /// In the words of Kubernetes or of the container.
+    /// The message from Kubernetes or from the container.
     pub(super) words: String,
 }
 
-/// The container with the server.
+/// Returns the status of the server container.
 pub(super) fn server(status: &PodStatus) -> Option<&ContainerStatus> {
     let mut containers = status.container_statuses.iter().flatten();
     containers.find(|container| container.name == SERVER_CONTAINER)
 }
 
-/// Whether a pod has the container that restores a backup.
+/// Whether the pod has the init container that restores a backup.
 pub(super) fn restores(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.init_containers);
     containers.flatten().any(|c| c.name == RESTORE_CONTAINER)
 }
 
-/// How the agent of a backup ended last.
+/// Describes the last exit of the backup agent's container, if that exit was a failure.
 pub(super) fn end_of_agent(pod: &Pod) -> Option<String> {
     let containers = pod.status.as_ref()?.container_statuses.iter().flatten();
     let agent = { containers }.find(|container| container.name == BACKUP_CONTAINER)?;
@@ -68,7 +70,7 @@ pub(super) fn end_of_agent(pod: &Pod) -> Option<String> {
     Some(shorten(&words_of(end)))
 }
 
-/// Whether that container runs.
+/// Whether the init container that restores a backup is running.
 pub(super) fn is_restoring(status: &PodStatus) -> bool {
     let mut before = status.init_container_statuses.iter().flatten();
     let restorer = before.find(|container| container.name == RESTORE_CONTAINER);
@@ -76,7 +78,8 @@ pub(super) fn is_restoring(status: &PodStatus) -> bool {
     state.is_some_and(|state| state.running.is_some())
 }
 
-/// What keeps the server from running, or else one of the containers beside it or before it.
+/// Returns why the pod is not running. A fault of the server container takes precedence over a fault of an init
+/// container or sidecar.
 pub(super) fn trouble(status: &PodStatus) -> Option<Trouble> {
     let own = server(status).and_then(trouble_of);
     if own.as_ref().is_some_and(|own| own.fault.is_some()) {
@@ -97,19 +100,20 @@ pub(super) fn trouble(status: &PodStatus) -> Option<Trouble> {
             words: shorten(&format!("container {}: {}", container.name, trouble.words)),
         })
     });
-    // A server that waits for the others has nothing to say itself.
+    // A server container that only waits for another container has no useful message, so prefer the other container's
+    // fault.
     failed.or(own)
 }
 
-/// A container that has ended and is not running now; the first end counts, whatever its code,
-/// because a server never ends by itself.
+/// Whether the server container has exited and is not running now. Even a first exit with code 0 counts, because a
+/// server never exits on purpose.
 pub(super) fn is_crashing(container: &ContainerStatus) -> bool {
     let state = container.state.as_ref();
     let running = state.is_some_and(|state| state.running.is_some());
     !running && (container.restart_count > 0 || state.is_some_and(|s| s.terminated.is_some()))
 }
 
-/// Whether it came to its end as it should: an init container does.
+/// Whether the container exited with code 0, as an init container should.
 fn has_done_its_work(container: &ContainerStatus) -> bool {
     let state = container.state.as_ref();
     let end = state.and_then(|state| state.terminated.as_ref());
@@ -124,7 +128,7 @@ fn trouble_of(container: &ContainerStatus) -> Option<Trouble> {
     let waiting = state.waiting.as_ref();
     let reason = waiting.and_then(|waiting| waiting.reason.as_deref());
     let refused = reason.and_then(refusal);
-    // What it said before counts, unless it could not even be made this time.
+    // Report the last exit, unless the kubelet could not even create the container this time.
     let end = state.terminated.as_ref().or_else(|| last_end(container));
     if let Some(end) = end.filter(|_| refused.is_none()) {
         let reason = reason.map_or_else(String::new, |reason| format!("{reason}: "));
@@ -144,7 +148,7 @@ fn trouble_of(container: &ContainerStatus) -> Option<Trouble> {
     })
 }
 
-/// What a kubelet's reason for not running a container is about.
+/// Maps a kubelet's waiting reason to a fault; `None` for reasons that do not indicate an image or creation error.
 fn refusal(reason: &str) -> Option<Fault> {
     match reason {
         "ErrImagePull"
@@ -161,12 +165,12 @@ fn refusal(reason: &str) -> Option<Fault> {
     }
 }
 
-/// How the container before this one ended.
+/// Returns the termination state of the container's previous run.
 pub(super) fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.last_state.as_ref()?.terminated.as_ref()
 }
 
-/// Who or what ended a container.
+/// Classifies a container's termination as an OOM kill, another kill, or an exit.
 fn cause_of(end: &ContainerStateTerminated) -> Fault {
     match end.reason.as_deref() {
         Some("OOMKilled") => Fault::Memory,
@@ -175,11 +179,12 @@ fn cause_of(end: &ContainerStateTerminated) -> Fault {
     }
 }
 
-/// How a container ended, with its last words. What one that was killed logged before is no reason.
+/// Formats a container's exit code and termination message. The message of a killed container is ignored: it is only
+/// the tail of the log, not the cause.
 pub(super) fn words_of(end: &ContainerStateTerminated) -> String {
     let killed = end.exit_code == KILLED;
     let said = end.message.as_deref().and_then(last_line);
-    // Kubernetes has a word for some ends, such as OOMKilled.
+    // Kubernetes gives some terminations a specific reason, such as `OOMKilled`. The generic reasons add nothing.
     let reason = end.reason.as_deref();
     let reason = reason.filter(|reason| !["Error", "Completed"].contains(reason));
     let words = match said.filter(|_| !killed).or(reason) {
@@ -190,8 +195,8 @@ pub(super) fn words_of(end: &ContainerStateTerminated) -> String {
     format!("ended with code {}: {words}", end.exit_code)
 }
 
-/// The last line of a server that does not take its settings, as with Apache's; the reason stands
-/// before it.
+/// The last line that a server logs when it rejects its config, as Apache ZooKeeper does. The actual reason is on the
+/// line before.
 const INVALID_CONFIG: &str = "Invalid config, exiting abnormally";
 
 fn last_line(text: &str) -> Option<&str> {
@@ -200,7 +205,8 @@ fn last_line(text: &str) -> Option<&str> {
         .rfind(|line| !line.is_empty() && *line != INVALID_CONFIG)
 }
 
-/// Takes out the middle of what is too long: Kubernetes names the cause of an error last.
+/// Shortens `text` to `MESSAGE_LEN_MAX` characters by cutting out the middle, because Kubernetes puts the cause of an
+/// error last.
 pub(super) fn shorten(text: &str) -> String {
     let length = text.chars().count();
     if length <= TROUBLE_LEN_MAX {
@@ -242,14 +248,15 @@ mod tests {
         assert!(kept.ends_with("xx: no such höst"), "{kept}");
     }
 
-    /// A container as its kubelet reports it.
+    /// Builds a `ContainerStatus` as JSON.
     fn container(name: &str, state: Value) -> Value {
         json!({
             "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state,
         })
     }
 
-    /// What is said of a pod with these containers.
+    /// Returns the fault and the message for a pod with the init containers `before` and the regular containers
+    /// `beside`.
     fn said(before: &[Value], beside: &[Value]) -> (Option<Fault>, String) {
         let status = json!({ "initContainerStatuses": before, "containerStatuses": beside });
         let found = trouble(&from_value(status).unwrap());
@@ -285,7 +292,7 @@ mod tests {
             ("OOMKilled", "OOMKilled", Fault::Memory),
             ("Error", "it was killed", Fault::Killed),
         ] {
-            // The kubelet adds the end of the log.
+            // The kubelet uses the tail of the log as the termination message.
             let message = "2026-01-01T00:00:00Z INFO Following, leader 3";
             crashes["lastState"] = json!({ "terminated": {
                 "exitCode": 137, "reason": reason, "message": message,
@@ -294,7 +301,7 @@ mod tests {
             let found = said(&[], std::slice::from_ref(&crashes));
             assert_eq!(found, (Some(fault), words));
         }
-        // The image of one that ran before is gone.
+        // An image pull error takes precedence over the container's earlier crash.
         crashes["state"] = waits("ImagePullBackOff");
         assert_eq!(said(&[], &[crashes]).0, Some(Fault::Image));
     }

@@ -1,28 +1,30 @@
-//! What took a server away that the operator did not restart, as far as its pod says so.
+//! Derives from a pod's status why its server went down without the operator's doing: eviction, preemption, node loss
+//! or a crash.
 
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 
 use super::containers::{last_end, server, shorten, words_of};
 
-/// Seconds between the end of a container and its kubelet's word that the pod is not ready.
+/// Maximum delay in seconds from a container's exit to the pod becoming unready, for the exit to count as the cause.
 const NOTED_WITHIN_S: i64 = 10;
 
-/// Why a server went.
+/// The cause of a server outage that the operator did not initiate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Departure {
-    /// The reason as a constant, for events.
+    /// The CamelCase reason for the Kubernetes event.
     pub reason: &'static str,
-    /// What follows the name of the pod in a sentence.
+    /// Text that follows the pod name in a message, such as "was evicted from node7".
     pub words: String,
 }
 
-/// Why the server of this pod is away; `None` where nobody says it.
+/// Returns why the pod's server is down; `None` if the pod's status does not show a cause.
 pub(super) fn departure(pod: &Pod) -> Option<Departure> {
     let status = pod.status.as_ref()?;
     disrupted(pod, status).or_else(|| ended(status))
 }
 
-/// Whoever takes a pod away for the sake of others notes it on the pod.
+/// Reads the cause from the `DisruptionTarget` condition, which Kubernetes sets on a pod that it evicts, preempts or
+/// garbage-collects.
 fn disrupted(pod: &Pod, status: &PodStatus) -> Option<Departure> {
     let goes =
         pod.metadata.deletion_timestamp.is_some() || status.phase.as_deref() == Some("Failed");
@@ -59,7 +61,7 @@ fn disrupted(pod: &Pod, status: &PodStatus) -> Option<Departure> {
     Some(Departure { reason, words })
 }
 
-/// The server ended by itself, runs again and is not back yet.
+/// Detects a server container that exited and was restarted, and whose pod is not ready again yet.
 fn ended(status: &PodStatus) -> Option<Departure> {
     let server = server(status)?;
     server.state.as_ref()?.running.as_ref()?;
@@ -68,7 +70,7 @@ fn ended(status: &PodStatus) -> Option<Departure> {
     let unready = conditions.find(|c| c.type_ == "Ready" && c.status != "True")?;
     let since = unready.last_transition_time.as_ref()?.0.as_second();
     let after = since - end.finished_at.as_ref()?.0.as_second();
-    // It may be unready for another reason, long after that.
+    // Blame the exit only if the pod became unready right after it. Later unreadiness has another cause.
     (-1..=NOTED_WITHIN_S).contains(&after).then(|| Departure {
         reason: "ServerEnded",
         words: shorten(&format!("was restarted after it {}", words_of(end))),
@@ -113,7 +115,7 @@ mod tests {
             reason_and_words(&pod("EvictionByEvictionAPI", "False")),
             None
         );
-        // An eviction that a budget refused takes nobody away.
+        // A `DisruptionTarget` condition on a pod that is not being deleted is not an outage.
         let mut stays = pod("EvictionByEvictionAPI", "True");
         stays["metadata"]["deletionTimestamp"] = Value::Null;
         assert_eq!(reason_and_words(&stays), None);
@@ -144,7 +146,7 @@ mod tests {
             Some(("ServerEnded", words))
         );
         assert_eq!(reason_and_words(&pod("2026-01-01T00:00:05Z", "True")), None);
-        // It does not serve today, and that has nothing to do with its end back then.
+        // The pod became unready a day after the exit, so the exit is not the cause.
         assert_eq!(
             reason_and_words(&pod("2026-01-02T00:00:00Z", "False")),
             None

@@ -1,7 +1,8 @@
-//! Tests the fence of a migration: the chart's admission policy, which refuses the pods of old servers.
+//! Tests the fencing of a migration: the Helm chart's admission policy, which rejects the pods of old servers whose
+//! votes have moved.
 //!
-//! A policy may be missing, bound to other namespaces, or not yet loaded by the API server. So the operator does not read
-//! it, but submits pods as dry runs and expects its refusal.
+//! The policy may be missing, bound to other namespaces, or not yet loaded by the API server. So the operator does not
+//! read the policy. It creates pods as dry runs and expects them to be rejected.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
@@ -12,13 +13,15 @@ use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 
-/// Part of the policy's message.
+/// Substring that identifies a rejection by the migration's admission policy.
 pub(in crate::ensemble) const REFUSAL: &str = "has the vote of this server";
 
-/// The policy always refuses the pod with the name of the old StatefulSet and this suffix.
+/// The admission policy always rejects a pod named after the old StatefulSet with this suffix, so that the policy can
+/// be tested before any vote has moved.
 const PROBE_SUFFIX: &str = "fence-probe";
 
-/// A pod that the restricted Pod Security Standard admits, so that the request reaches the policy.
+/// Builds a pod that passes the restricted Pod Security Standard, so that the dry run reaches the migration's admission
+/// policy.
 fn probe(ensemble: &ValidatedEnsemble, name: &str) -> Result<Pod, serde_json::Error> {
     serde_json::from_value(json!({
         "metadata": {"name": name, "labels": {"statefulset.kubernetes.io/pod-name": name}},
@@ -36,7 +39,8 @@ fn probe(ensemble: &ValidatedEnsemble, name: &str) -> Result<Pod, serde_json::Er
     }))
 }
 
-/// Why the fence is not proven for every moved id, or for the probe before any has moved; `None` if it is.
+/// Checks by dry runs that the admission policy rejects the old pod of every moved id, or the probe pod if no vote has
+/// moved yet. Returns `None` if so, and otherwise a description of the gap.
 pub(super) async fn gap(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -64,7 +68,8 @@ pub(super) async fn gap(
                     status.message
                 )
             }
-            // Admission comes before the check for an existing pod.
+            // A 409 Conflict means that the pod was admitted: admission runs before the check for an existing pod.
+            // Other errors are real failures.
             Err(error) if !matches!(&error, kube::Error::Api(status) if status.code == 409) => {
                 return Err(error).called(CALL);
             }

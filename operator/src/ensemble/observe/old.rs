@@ -1,4 +1,4 @@
-//! What is there of the old ensemble.
+//! Observes the old ensemble, the source of a migration: its StatefulSet, pods and Services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,48 +25,50 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{Members, OldReport};
 
-/// What was found of the old ensemble.
+/// The observed state of the source ensemble of a migration.
 #[derive(Clone, Debug, Default)]
 pub struct OldEnsemble {
-    /// Its StatefulSet.
+    /// The old ensemble's StatefulSet, if it exists.
     pub set: Option<OldSet>,
-    /// Its pods by server id.
+    /// The old ensemble's pods by server id.
     pub pods: BTreeMap<u8, OldPod>,
-    /// The Services that lead, or led, to its pods.
+    /// The Services that route, or used to route, to the old pods.
     pub services: Vec<OldService>,
-    /// The results of its inspection, until the first vote moves.
+    /// Findings of the preflight checks. Empty once the first vote has moved.
     pub findings: Vec<Blocker>,
-    /// Why its pods are not known to be refused once their votes have moved; `None` if they are, or the risk is accepted.
+    /// Why the admission policy is not known to reject old pods after their votes have moved. `None` if the fencing
+    /// works, the user accepted the risk, or no migration is in progress.
     pub fence_gap: Option<String>,
 }
 
-/// The StatefulSet of the old ensemble.
+/// The observed state of the StatefulSet that a migration replaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OldSet {
-    /// Its version; one that has changed is not scaled.
+    /// The StatefulSet's `resourceVersion`, the precondition for scaling it.
     pub version: String,
-    /// Its `serviceName`.
+    /// The StatefulSet's `serviceName`.
     pub service: String,
-    /// Ids of the servers that it is to run.
+    /// The server ids (ordinal + 1) that the StatefulSet's spec asks for.
     pub ids: BTreeSet<u8>,
-    /// Whether somebody who may change it has given it to this ensemble.
+    /// Whether the StatefulSet's `MIGRATE_TO_ANNOTATION` names this ensemble, which authorizes the operator to scale
+    /// it.
     pub is_given: bool,
-    /// Whether it is of a `ZkEnsemble`, whose operator would undo each change.
+    /// Whether the StatefulSet belongs to a `ZkEnsemble`, whose operator would revert any scaling.
     pub is_of_operator: bool,
-    /// Whether a pod that it no longer runs loses its volume.
+    /// Whether scaling down deletes the volumes of the removed pods (`whenScaled: Delete`).
     pub deletes_volumes: bool,
 }
 
-/// A pod of the old ensemble.
+/// The observed state of a server that a migration replaces, and of its pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OldPod {
-    /// Since when it is ready; `None` while it is not, or is being deleted.
+    /// The time at which the pod became ready; `None` if it is unready or terminating.
     pub ready_since: Option<Timestamp>,
-    /// What its server says; `None` when it did not answer.
+    /// The old server's status report; `None` if the server did not answer.
     pub report: Option<OldReport>,
 }
 
-/// Reads it. `slices` are the ensemble's own.
+/// Reads the state of the old ensemble. `slices` are the EndpointSlices that the new ensemble owns.
 pub(super) async fn observe<M: Members>(
     client: &Client,
     members: &M,
@@ -75,7 +77,8 @@ pub(super) async fn observe<M: Members>(
 ) -> Result<OldEnsemble, ReconcileError> {
     let namespace = &ensemble.namespace;
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
-    // Before the pods: a pod that is missing afterwards was not made by this version of the set.
+    // Read the StatefulSet before the pods, so that a pod that is missing from the later read is known to be absent
+    // under this version of the set.
     let set = sets.get_opt(&spec.set).await;
     let set = set.called("get the old StatefulSet")?;
     let services: Api<Service> = Api::namespaced(client.clone(), namespace);
@@ -187,21 +190,23 @@ fn old_set(set: &StatefulSet, ensemble: &ValidatedEnsemble) -> OldSet {
 }
 
 impl OldEnsemble {
-    /// The Service that gives the old pods their names; `None` as long as the StatefulSet was never seen.
+    /// Returns the headless Service that gives the old pods their DNS names. `None` if the old StatefulSet was never
+    /// observed or has no `serviceName`.
     pub fn peer_service<'a>(&'a self, spec: &'a MigrationSpec) -> Option<&'a str> {
         let recorded = spec.record.as_ref().map(|record| &record.peer_service);
         let name = recorded.or(self.set.as_ref().map(|set| &set.service));
         name.map(String::as_str).filter(|name| !name.is_empty())
     }
 
-    /// The original selectors of the client Services, for the status.
+    /// Returns the original selectors of the old client Services by Service name, to be saved in the status.
     pub fn selectors(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         let original =
             |s: &OldService| Some((s.name.clone(), s.selector.as_ref()?.original().clone()));
         self.services.iter().filter_map(original).collect()
     }
 
-    /// Why the new servers cannot find the old ones.
+    /// Returns an error message if a migration is in progress and the DNS names of the old servers cannot be
+    /// determined.
     pub fn not_found(&self, ensemble: &ValidatedEnsemble) -> Option<String> {
         let spec = ensemble.migrating()?;
         let (set, namespace) = (&spec.set, &ensemble.namespace);

@@ -1,4 +1,4 @@
-//! The Services of the old ensemble of a migration: their selectors, and their ports at the new servers.
+//! Reads the Services of a migration's old ensemble: their selectors, and how their ports map to the new servers.
 
 use std::collections::BTreeMap;
 
@@ -13,39 +13,40 @@ use crate::ensemble::build::{client_ports, voter_labels};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 
-/// Ports for clients with TLS: Apache's, Stackable's, Bitnami's.
+/// Default TLS client ports of Apache ZooKeeper, Stackable and Bitnami, in this order.
 const SECURE_PORTS: [i32; 3] = [2281, 2282, 3181];
 
-/// A Service of the old ensemble.
+/// A Service that routes, or used to route, to the servers that a migration replaces.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OldService {
-    /// Its name.
+    /// Name of the Service.
     pub name: String,
-    /// Its ports that the new servers have, with their numbers there.
+    /// The Service's ports that the new servers also serve, each with the port number on the new servers.
     pub ports: Vec<EndpointPort>,
-    /// Whether its addresses are IPv6.
+    /// Whether the Service's primary IP family is IPv6.
     pub is_ipv6: bool,
-    /// Whether it has pods that are not ready.
+    /// Whether the Service sets `publishNotReadyAddresses`.
     pub publishes_unready: bool,
-    /// Whether its slice is there.
+    /// Whether the operator's EndpointSlice for this Service exists.
     pub has_slice: bool,
-    /// `None` if another selector would not do: it is headless, or its target ports are not those of the new pods.
+    /// The Service's selector. `None` if switching the selector to the new pods would not work, because the Service is
+    /// headless or its target ports do not match the new pods.
     pub selector: Option<Selector>,
 }
 
-/// Annotation of a Service with the selector that it gets back in a rollback, as JSON.
+/// Annotation that saves a Service's original selector as JSON, so that a rollback can restore it.
 pub const OLD_SELECTOR_ANNOTATION: &str = "quorate.dev/old-selector";
 
 type Labels = BTreeMap<String, String>;
 
-/// The selector of an old client Service.
+/// The current and the original selector of an old client Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector {
-    /// Version of the Service.
+    /// The `resourceVersion` of the Service.
     pub resource_version: Option<String>,
-    /// What it selects.
+    /// The selector that the Service has now.
     pub current: Labels,
-    /// What it was before this ensemble changed it; `None` if it has not.
+    /// The selector before the operator changed it; `None` if the operator has not changed it.
     pub old: Option<Labels>,
 }
 
@@ -56,7 +57,8 @@ impl Selector {
         let old = annotations.get(OLD_SELECTOR_ANNOTATION).filter(|_| is_ours);
         let current = service.spec.as_ref().and_then(|s| s.selector.clone());
         let current = current.unwrap_or_default();
-        // The owner of the Service may have erased the annotation and left the selector.
+        // Fall back to the selector saved in the status: the Service's owner may have removed the annotation but kept
+        // the new selector.
         let recorded = spec
             .record
             .as_ref()
@@ -64,7 +66,8 @@ impl Selector {
         let recorded = recorded.and_then(|record| record.selectors.get(&service.name_any()));
         Self {
             resource_version: service.resource_version(),
-            // Without a selector to go back to, the Service is left as it is.
+            // If neither the annotation nor the status has the original selector, the Service counts as unchanged and
+            // is not rolled back.
             old: old
                 .and_then(|text| serde_json::from_str(text).ok())
                 .or(recorded.cloned()),
@@ -72,7 +75,7 @@ impl Selector {
         }
     }
 
-    /// The selector for the way back.
+    /// Returns the selector that a rollback restores.
     pub fn original(&self) -> &Labels {
         self.old.as_ref().unwrap_or(&self.current)
     }
@@ -81,7 +84,8 @@ impl Selector {
         self.old.is_some()
     }
 
-    /// Whether somebody has undone the change. It is not made again: Argo CD or Flux would undo it each time.
+    /// Whether someone has reverted the operator's change of the selector. The operator does not apply the change
+    /// again, because Argo CD or Flux would revert it every time.
     pub fn was_reverted(&self, ensemble: &ValidatedEnsemble) -> bool {
         self.was_changed() && self.current != voter_labels(ensemble)
     }
@@ -94,7 +98,7 @@ fn selects_new_pods(selector: &Labels, ensemble: &ValidatedEnsemble) -> bool {
         .all(|(key, value)| selector.get(key) == Some(value))
 }
 
-/// The Services that select pods of this template, and those that did.
+/// Returns the Services that select the old pods described by `template`, or that did so before the migration.
 pub(in crate::ensemble) fn old_services(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
@@ -143,7 +147,7 @@ fn old_service(
     })
 }
 
-/// Where the new servers serve a port of an old Service; `None` if they do not.
+/// Maps a port of an old Service to the equivalent port of the new servers; `None` if they have no such port.
 fn new_port(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
@@ -171,7 +175,7 @@ fn new_port(
     Some(endpoint_port(port, new))
 }
 
-/// The client port at which a port of a Service arrives if the Service selects the new pods.
+/// Returns the client port of the new pods that `port` would target if its Service selected them.
 fn selected_port(ensemble: &ValidatedEnsemble, port: &ServicePort) -> Option<EndpointPort> {
     let is_target = |(name, number): &(&str, i32)| match &port.target_port {
         None => port.port == *number,

@@ -1,4 +1,4 @@
-//! The pods of servers, as the kubelets and the scheduler report them.
+//! Converts Kubernetes pods into `ServerPod`, the planner's view of a server's pod.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,50 +14,52 @@ use super::departures::{Departure, departure};
 use crate::ensemble::build::CONFIG_ANNOTATION;
 use crate::members::MemberReport;
 
-/// The pod of one server.
+/// The observed state of one server and its pod.
 #[derive(Clone, Debug, Default)]
 pub struct ServerPod {
     /// Name of the pod.
     pub pod: String,
-    /// Its uid, the precondition of any deletion.
+    /// The pod's UID, used as the precondition when deleting it.
     pub uid: String,
-    /// Node that it is bound to.
+    /// The node that the pod is scheduled on.
     pub node: Option<String>,
-    /// Zone of that node.
+    /// The zone of the pod's node.
     pub zone: Option<String>,
-    /// Revision that it was made from.
+    /// The StatefulSet revision that the pod was created from (`controller-revision-hash`).
     pub revision: Option<String>,
-    /// When it was made.
+    /// Creation time of the pod.
     pub created: Option<Timestamp>,
-    /// Since when the kubelet has called it ready; `None` while it is not.
+    /// The time at which the pod became ready; `None` if it is not ready.
     pub ready_since: Option<Timestamp>,
-    /// Since when the kubelet has called it unready, from its creation on; `None` while it is ready.
+    /// The time at which the pod became unready, or its creation time if it has no `Ready` condition yet. `None` if it
+    /// is ready.
     pub unready_since: Option<Timestamp>,
-    /// Whether it is on its way out.
+    /// Whether the pod is being deleted.
     pub terminating: bool,
-    /// Address, once it runs.
+    /// The pod's IP address, once it has one.
     pub ip: Option<IpAddr>,
-    /// Whether the container of the server ends again and again.
+    /// Whether the server container has exited and is not running now.
     pub crashing: bool,
-    /// What Kubernetes says keeps it from running.
+    /// The kubelet's or scheduler's message about why the pod is not running.
     pub trouble: Option<String>,
-    /// What of that a person has to do something about.
+    /// The category of the pod's problem; `None` if there is no problem or it may be transient.
     pub fault: Option<Fault>,
-    /// Whether it has the container that restores a backup.
+    /// Whether the pod has the init container that restores a backup.
     pub restores: bool,
-    /// Whether that runs now, which may take long.
+    /// Whether the pod is restoring a backup right now, which can take a long time.
     pub restoring: bool,
-    /// What took it away without the operator.
+    /// Why the server went down, if it was evicted, preempted or crashed.
     pub departure: Option<Departure>,
-    /// The fingerprint of the settings that it was made with.
+    /// Fingerprint of the restart-requiring settings that the pod was created with.
     pub settings: Option<String>,
-    /// In what it differs from the template that is there.
+    /// Descriptions of how the pod differs from its StatefulSet's current template.
     pub changes: Vec<String>,
-    /// What the server says; `None` when it did not answer.
+    /// The server's status report; `None` if the server did not answer.
     pub report: Option<MemberReport>,
 }
 
-/// The pods of a set by server id, compared with its template where there is one.
+/// Returns the pods of the StatefulSet `set_name` by server id (`id_base` + ordinal). If `set` is given, each pod is
+/// compared with its template.
 pub(super) fn pods_of(
     pods: &[Pod],
     (set_name, set): (&str, Option<&StatefulSet>),
@@ -82,7 +84,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
         .and_then(|s| s.conditions.as_deref())
         .unwrap_or_default();
     let terminating = metadata.deletion_timestamp.is_some();
-    // A container that ends because its pod has to go is no trouble.
+    // Ignore the container states of a terminating pod: its containers are expected to exit.
     let running = status.filter(|_| !terminating);
     let ready = conditions.iter().find(|c| c.type_ == "Ready");
     let is_ready = ready.is_some_and(|c| c.status == "True");
@@ -157,7 +159,7 @@ mod tests {
         assert_eq!(read(&pod), (false, None));
     }
 
-    /// A container as its kubelet reports it.
+    /// Builds a `ContainerStatus` as JSON.
     fn container(name: &str, state: Value) -> Value {
         json!({
             "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 1, "state": state,
@@ -183,7 +185,7 @@ mod tests {
         }));
         let of_server = "ended with code 1: no port".to_owned();
         assert_eq!(server_ends, (true, of_server));
-        // A server waits for the containers that start before it, sidecars among them.
+        // The server container waits for the init containers, which include native sidecars.
         let waits = json!({ "waiting": { "reason": "PodInitializing" } });
         let mut server = container("quorate", waits);
         server["restartCount"] = json!(0);

@@ -1,4 +1,4 @@
-//! What is there of an ensemble and not wanted any more.
+//! Finds the objects that an ensemble owns but its spec no longer needs.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Service;
@@ -11,34 +11,34 @@ use super::sets::claim_size;
 use crate::ensemble::build::pdb;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// An object that is to go.
+/// An obsolete object that the operator should delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prunable {
-    /// Its kind.
+    /// Kubernetes kind of the object.
     pub kind: PrunableKind,
-    /// Its name.
+    /// Name of the object.
     pub name: String,
-    /// Its uid, the precondition of the deletion.
+    /// The object's UID, used as the precondition when deleting it.
     pub uid: String,
 }
 
-/// Kinds of objects that an ensemble may need no more while it is there.
+/// The kinds of objects that can become obsolete during an ensemble's lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PrunableKind {
-    /// Of observers in a zone, or of the backup.
+    /// The StatefulSet of a zone's observers or of the backup server.
     StatefulSet,
-    /// For clients in a zone, or of a listener.
+    /// The client Service of a zone, or the Service of a listener.
     Service,
-    /// Of voters or of observers.
+    /// The disruption budget of the voters or of the observers.
     PodDisruptionBudget,
-    /// Around all servers.
+    /// The NetworkPolicy that covers all servers.
     NetworkPolicy,
-    /// For a Service of the ensemble that this one was migrated from.
+    /// An EndpointSlice that the operator created for a Service of a migration's old ensemble.
     EndpointSlice,
 }
 
 impl Prunable {
-    /// An object of the ensemble, if it has none of these names and is not being deleted.
+    /// Returns the object as prunable, unless its name is in `wanted` or it is already being deleted.
     pub(super) fn unless_wanted(
         kind: PrunableKind,
         metadata: &ObjectMeta,
@@ -50,8 +50,8 @@ impl Prunable {
     }
 }
 
-/// What is there of the ensemble and not wanted: of zones without observers and listeners that went, budgets that would
-/// pin a single voter, and a policy that was switched off.
+/// Lists the owned objects that are obsolete: those of removed observer zones, listeners or backups, a disruption
+/// budget that would block the eviction of a single voter, and a disabled NetworkPolicy.
 pub(super) fn to_prune(
     ensemble: &ValidatedEnsemble,
     sets: &[StatefulSet],
@@ -110,8 +110,9 @@ pub(super) fn to_prune(
         .collect()
 }
 
-/// Whether the volume that a StatefulSet of this name makes is as wanted. Its size cannot be changed there, and what is
-/// on the volume of the backup's server is a copy: the set goes with it, and is made anew.
+/// Whether the claim templates of the StatefulSet `name` have the sizes in the spec. The templates are immutable, so on
+/// a mismatch the backup server's StatefulSet is deleted and recreated. That is safe because its volume holds only a
+/// copy.
 fn fits(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
     let mut sets = sets.iter();
     let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));

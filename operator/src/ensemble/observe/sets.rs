@@ -1,4 +1,4 @@
-//! The StatefulSets of servers.
+//! Converts StatefulSets into `ServerSet`, the planner's view of them.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::jiff::Timestamp;
@@ -8,37 +8,38 @@ use crate::ensemble::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTA
 use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME};
 use crate::quantity::Size;
 
-/// The StatefulSet of a group of servers.
+/// The observed state of the StatefulSet of the voters, of one zone's observers, or of the backup server.
 #[derive(Clone, Debug, Default)]
 pub struct ServerSet {
-    /// Fingerprint of the template that it was last asked for.
+    /// Fingerprint of the pod template that the operator last applied.
     pub template_fingerprint: Option<String>,
-    /// Revision that new pods get; `None` while the StatefulSet controller lags behind.
+    /// The revision that new pods get; `None` until the StatefulSet controller has observed the latest generation.
     pub update_revision: Option<String>,
-    /// When it was made.
+    /// Creation time of the StatefulSet.
     pub created: Option<Timestamp>,
-    /// Number of pods that it is asked for: the ordinals from 0 on.
+    /// The StatefulSet's `spec.replicas`.
     pub voter_replicas: u8,
-    /// Its uid and its version, the preconditions of its deletion.
+    /// UID and `resourceVersion`, used as preconditions when deleting the StatefulSet.
     pub identity: SetIdentity,
-    /// The settings in its template, see `ConfigHashes`; `None` before there was such a thing.
+    /// The config hash in the pod template (see `ConfigHashes`); `None` if an older operator version wrote the
+    /// template.
     pub settings_hash: Option<String>,
-    /// The settings that its templates were made with.
+    /// The settings of each template version, used to name the keys that cause a restart.
     pub known_settings: KnownSettings,
-    /// Size of the volumes that it makes; `None` where it makes none.
+    /// Size in the claim template for data volumes; `None` if there is no such template.
     pub claim_size: Option<Size>,
-    /// The same for separate log volumes.
+    /// Size in the claim template for separate log volumes; `None` if there is no such template.
     pub log_claim_size: Option<Size>,
-    /// Whether it is on its way out.
+    /// Whether the StatefulSet is being deleted.
     pub terminating: bool,
 }
 
-/// What tells a StatefulSet from its namesakes, and from itself at another time.
+/// Identifies one version of one StatefulSet, for use in preconditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetIdentity {
-    /// Its uid.
+    /// The StatefulSet's UID.
     pub uid: String,
-    /// Its version.
+    /// The StatefulSet's `resourceVersion`.
     pub version: String,
 }
 

@@ -1,4 +1,4 @@
-//! The volumes of voters, as their claims and the classes of these say.
+//! Reads the state of the voters' volumes from their PersistentVolumeClaims and StorageClasses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,63 +17,64 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::quantity::Size;
 
-/// Annotation of a claim: the id of the ensemble whose data is on the volume.
+/// Claim annotation with the id of the ensemble whose data is on the volume.
 pub const ENSEMBLE_ID_ANNOTATION: &str = "quorate.dev/ensemble-id";
 
-/// Annotation of a claim: the members of that ensemble, as its status had them last.
+/// Claim annotation with the last recorded membership of the ensemble whose data is on the volume.
 pub const MEMBERS_ANNOTATION: &str = "quorate.dev/members";
 
-/// What a claim says of the ensemble that its data is from.
+/// The claim annotations that identify the ensemble whose data is on a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// The id of the ensemble.
+    /// The id of the ensemble that wrote the data.
     pub ensemble_id: Option<String>,
-    /// Its members, as JSON.
+    /// The ensemble's last recorded membership, as JSON.
     pub members: Option<String>,
 }
 
-/// The kind of a claim's owner that takes the claim with it.
+/// A claim with an owner reference of this kind is garbage-collected when the owner is deleted.
 const SET_KIND: &str = "StatefulSet";
 
-/// The volume of one voter.
+/// The observed state of a voter's data or log volume.
 #[derive(Clone, Debug)]
 pub struct ServerVolume {
-    /// Name of the claim.
+    /// Name of the PersistentVolumeClaim.
     pub claim: String,
-    /// Version of the claim, the precondition of any change.
+    /// The claim's `resourceVersion`, the precondition for patching it.
     pub version: String,
-    /// The size that it asks for.
+    /// The size that the claim requests.
     pub requested: Size,
-    /// The size that it has; `None` before there is a volume.
+    /// The actual size of the volume; `None` until the claim is bound.
     pub capacity: Option<Size>,
-    /// Its class; `None` for a volume that no class provided.
+    /// Name of the StorageClass; `None` if the claim has no class.
     pub class: Option<String>,
-    /// Whether the class lets volumes grow; `None` where there is no such class, or no need to know.
+    /// Whether the StorageClass allows volume expansion. `None` if the class does not exist, or was not read because
+    /// the volume need not grow.
     pub expandable: Option<bool>,
-    /// Since when only the file system on it has to grow.
+    /// The time since which only the file system resize has been outstanding (`FileSystemResizePending`).
     pub pending_since: Option<Timestamp>,
-    /// What the driver says keeps it from growing.
+    /// The storage driver's error message if the expansion fails.
     pub trouble: Option<String>,
-    /// Whether it goes when the StatefulSet goes.
+    /// Whether a StatefulSet owns the claim, so that deleting the StatefulSet also deletes the claim.
     pub owned: bool,
-    /// What it says of the ensemble whose data is on it.
+    /// The annotations that identify the ensemble whose data is on the volume.
     pub origin: Origin,
-    /// Whether it lacks a label or an annotation of the spec.
+    /// Whether the claim lacks a label or an annotation that the spec asks for.
     pub lacks_metadata: bool,
 }
 
-/// The volumes of voters.
+/// The volumes of all voters.
 #[derive(Debug, Default)]
 pub(super) struct Found {
-    /// By server id, without those that are on their way out.
+    /// Data volumes by server id, excluding claims that are being deleted.
     pub(super) volumes: BTreeMap<u8, ServerVolume>,
-    /// The same for separate log volumes.
+    /// Separate log volumes by server id, excluding claims that are being deleted.
     pub(super) logs: BTreeMap<u8, ServerVolume>,
-    /// The claims that are on their way out.
+    /// Names of the claims that are being deleted.
     pub(super) leaving: Vec<String>,
 }
 
-/// Reads the volumes of voters.
+/// Lists the voters' claims, and reads the StorageClasses of those that are smaller than the spec.
 pub(super) async fn volumes(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -96,7 +97,7 @@ pub(super) async fn volumes(
                 volumes.insert(id, volume);
             }
         }
-        // Classes matter only where a volume has to grow.
+        // Fetch StorageClasses only for the volumes that have to grow.
         let small = volumes.values_mut().filter(|v| v.requested < spec.size);
         let small: Vec<&mut ServerVolume> = small.collect();
         let names: BTreeSet<String> = small.iter().filter_map(|v| v.class.clone()).collect();
@@ -118,7 +119,7 @@ fn lacks_metadata(claim: &PersistentVolumeClaim, spec: &VolumeSpec) -> bool {
     lacks(claim.labels(), &spec.labels) || lacks(claim.annotations(), &spec.annotations)
 }
 
-/// Whether volumes of these classes may grow, as far as there are such classes.
+/// Maps each named StorageClass to whether it allows volume expansion. Classes that do not exist are omitted.
 async fn classes(
     client: &Client,
     names: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! The pod of the backup, and that of the first voter after it has restored one.
+//! Plans the restarts related to backups: of the backup server, and of the first voter after it has restored a backup.
 
 use quorate_crd::condition_type;
 
@@ -9,8 +9,8 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::BACKUP_ID;
 
-/// Restarts the server whose files are backed up if its pod is from an older template. It has no clients and no vote,
-/// and the agent catches up. Nobody waits for it.
+/// Restarts the backup server if its pod is outdated. No health checks are needed: the server has no clients and no
+/// vote, and the backup agent catches up afterwards.
 pub(super) fn restart(
     ensemble: &ValidatedEnsemble,
     template: &dyn Fn(Servers<'_>) -> String,
@@ -38,7 +38,8 @@ pub(super) fn restart(
     })
 }
 
-/// The same step, with its reason where it takes the access to a backup from a voter.
+/// Changes the reason of a healthy voter's restart to `Restored` if its pod still has the restore container. That
+/// restart removes the pod's access to the backup.
 pub(super) fn release(step: Option<Step>, observed: &Observed) -> Option<Step> {
     let step = step?;
     let Step::Restart { pod, why, .. } = &step else {
@@ -56,7 +57,7 @@ pub(super) fn release(step: Option<Step>, observed: &Observed) -> Option<Step> {
     })
 }
 
-/// Whether the backup needs no closer look.
+/// Whether the `BackupHealthy` condition is true or absent.
 pub(super) fn is_well(conditions: &[Condition]) -> bool {
     let mut conditions = conditions.iter();
     let backup = conditions.find(|condition| condition.kind == condition_type::BACKUP_HEALTHY);

@@ -1,4 +1,5 @@
-//! What the observation means, as conditions. Reasons are constants; messages say what is awaited.
+//! Computes the status conditions of an ensemble. Reasons are fixed strings; messages say what the operator is waiting
+//! for.
 
 mod faults;
 mod progress;
@@ -19,7 +20,7 @@ use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::{backup, certificates};
 
-/// All that conditions are drawn from.
+/// The observed state and the planner's intermediate results, from which the conditions are computed.
 pub(super) struct Facts<'a> {
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) observed: &'a Observed,
@@ -28,30 +29,30 @@ pub(super) struct Facts<'a> {
     pub(super) rollout: &'a Rollout,
     pub(super) observers: &'a Observers,
     pub(super) scaling: &'a Scaling,
-    /// Voters that others stand in for, or will.
+    /// Ids of the voters that have been unavailable for too long, and that are or will be replaced.
     pub(super) lost: &'a BTreeSet<u8>,
     pub(super) growth: &'a Growth,
     pub(super) settings: &'a Settings,
-    /// Why no server that works is restarted now.
+    /// The condition reason and message, if restarts of healthy servers are on hold.
     pub(super) hold: Option<&'a (&'static str, String)>,
     pub(super) now: Timestamp,
 }
 
-/// Whether nothing is under way and nothing is wrong.
+/// Whether the conditions show a healthy ensemble with no operation in progress.
 pub(super) fn at_rest(conditions: &[Condition]) -> bool {
     conditions.iter().all(|condition| match condition.kind {
         condition_type::READY
         | condition_type::QUORUM_AVAILABLE
         | condition_type::CERTIFICATES_VALID => condition.status == True,
-        // How the voters are spread is as it is.
+        // These two conditions describe fault tolerance, and can be false permanently in a converged ensemble.
         condition_type::DISRUPTION_SAFE | condition_type::ZONE_FAULT_TOLERANT => true,
-        // The servers are well without a backup.
+        // A failing backup does not affect the health of the servers.
         condition_type::BACKUP_HEALTHY => true,
         _ => condition.status == False,
     })
 }
 
-/// `Degraded`, if a leader has refused a second server with a member's id.
+/// Returns a `Degraded` condition if a leader has rejected a second server that uses the id of a member.
 pub(super) fn duplicate_id(observed: &Observed) -> Option<Condition> {
     let mut servers = observed.servers();
     let (pod, id) = servers
@@ -69,7 +70,8 @@ pub(super) fn duplicate_id(observed: &Observed) -> Option<Condition> {
 }
 
 impl Facts<'_> {
-    /// Returns one condition for each condition.
+    /// Computes all status conditions. The certificate and backup conditions are included only if those features are in
+    /// use.
     pub(super) fn conditions(&self, step: Option<&Step>) -> Vec<Condition> {
         let quorum = self.quorum_available();
         let seen = self.observed.certificates.as_ref();
@@ -100,7 +102,7 @@ impl Facts<'_> {
         };
         let (needed, all) = (self.quorum.members.quorum(), self.voters());
         if let Some(leader) = self.quorum.leader {
-            // No count of followers here: it would rewrite the status at every restart.
+            // The message omits the number of followers, which would cause a status update at every restart.
             let pod = self.pod_of(leader);
             return condition(
                 True,
@@ -141,18 +143,18 @@ impl Facts<'_> {
         )
     }
 
-    /// Number of members.
+    /// Returns the number of voters in the current membership.
     fn voters(&self) -> usize {
         self.quorum.members.voters.len()
     }
 
-    /// The pods of the members.
+    /// Iterates over the voters of the current membership, each with its pod if that exists.
     fn members(&self) -> impl Iterator<Item = (u8, Option<&ServerPod>)> {
         let ids = self.quorum.members.voters.iter();
         ids.map(|id| (*id, self.observed.voters.get(id)))
     }
 
-    /// Number of voters that the kubelet calls ready: those behind the client Service.
+    /// Counts the voters whose pods are ready, and which therefore receive connections from the client Service.
     fn called_ready(&self) -> usize {
         self.members()
             .filter(|(_, voter)| voter.is_some_and(|v| v.ready_since.is_some()))
@@ -229,7 +231,7 @@ impl Facts<'_> {
         }
     }
 
-    /// What keeps the observers from being as wanted.
+    /// Returns a false `Ready` condition if the observers do not match the spec yet.
     fn observers_ready(
         &self,
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
@@ -265,7 +267,7 @@ impl Facts<'_> {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::DEGRADED, status, reason, message)
         };
-        // What the operator makes itself is there after its next look.
+        // `Issuing` is not a fault: a certificate that the operator issues itself exists by the next reconcile.
         let bad = certificates.filter(|c| c.status != True && c.reason != "Issuing");
         if let Some(bad) = bad {
             return condition(True, bad.reason, bad.message.clone());
@@ -304,7 +306,8 @@ impl Facts<'_> {
             return condition(True, "QuorumLost", quorum.message.clone());
         }
         let late = |server: &ServerPod| {
-            // Ready and yet silent: then the way from the operator to the pod is what is wrong.
+            // A ready pod has no `unready_since`. If its server still does not answer, the network path from the
+            // operator is at fault, so measure from the pod's creation.
             let since = server.unready_since.or(server.created);
             let silent = !serves(server) && self.is_older(since, START_GRACE_S);
             silent || is_unready(server, self.now)
@@ -321,7 +324,7 @@ impl Facts<'_> {
         small.unwrap_or_else(|| condition(False, "AsExpected", "nothing is wrong".to_owned()))
     }
 
-    /// What to do about voters that others stand in for.
+    /// Returns a message with advice if unavailable voters have been replaced by other servers.
     fn replaced(&self) -> Option<String> {
         let members = &self.quorum.members.voters;
         let mut replaced = self.lost.difference(members).peekable();
@@ -335,7 +338,8 @@ impl Facts<'_> {
         ))
     }
 
-    /// A pod that has been unready for too long, if there is one.
+    /// Finds a pod that does not serve and has been unready for more than `PROGRESS_DEADLINE_S`. A pod that is
+    /// restoring a backup is exempt.
     fn stalled(&self) -> Option<&ServerPod> {
         self.observed
             .servers()
@@ -361,10 +365,10 @@ impl Facts<'_> {
     }
 }
 
-/// Why nobody is ever going to lead.
+/// Condition reason: too few voters have data to ever elect a leader.
 const DATA_LOST: &str = "QuorumDataLost";
 
-/// Ready, as long as the operator changes nothing: `kubectl get` shows the reason.
+/// Marks the `Ready` condition of a suspended ensemble with the reason `Suspended`, so that `kubectl get` shows it.
 fn suspended(ready: Condition) -> Condition {
     let message = format!(
         "spec.suspend is set, so the operator changes nothing; {}",
@@ -377,16 +381,16 @@ fn suspended(ready: Condition) -> Condition {
     }
 }
 
-/// So many of them, in words.
+/// Formats a count with a noun, such as "1 voter" or "3 voters".
 pub(super) fn counted(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {what}{plural}")
 }
 
-/// Servers that a message names at most: there may be hundreds of observers.
+/// Maximum number of servers to name in a message. An ensemble may have hundreds of observers.
 const NAMED_MAX: usize = 8;
 
-/// The first of them, and how many more there are.
+/// Joins the first `NAMED_MAX` items, and appends "and N more" for the rest.
 pub(super) fn shorten(mut missing: Vec<String>) -> String {
     let more = missing.len().saturating_sub(NAMED_MAX);
     missing.truncate(NAMED_MAX);

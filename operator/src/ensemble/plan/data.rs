@@ -1,5 +1,7 @@
-//! Whether the data of a quorum is gone: servers whose volumes are empty or damaged have no vote until a leader has
-//! synchronized them, and where too few others are left, there is never going to be one.
+//! Detects that a quorum of voters has lost its data.
+//!
+//! A server with an empty or damaged volume has no vote until a leader has synchronized it. If the remaining voters are
+//! fewer than a quorum, no leader can ever be elected.
 
 use k8s_openapi::jiff::Timestamp;
 
@@ -11,24 +13,25 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::History;
 
-/// How long an election may take before its end is not awaited any more, s: whoever is to follow has ten ticks.
+/// Minimum age in seconds of the pods without data before a data loss is reported. An election may still be finishing,
+/// since a follower has ten ticks to join its leader.
 const ELECTION_S: i64 = 30;
 
-/// The voters, by what is on their volumes.
+/// The voter ids, grouped by the state of their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Voters {
-    /// Nothing, or nothing that can be relied on.
+    /// Voters whose volume is empty or damaged.
     pub(super) without: Vec<u8>,
-    /// All that they ever acknowledged.
+    /// Voters that have every transaction they ever acknowledged.
     pub(super) with: Vec<u8>,
-    /// They do not say.
+    /// Voters that did not answer, so that the state of their data is unknown.
     pub(super) silent: Vec<u8>,
-    /// One that serves clients: somebody leads, whether or not the operator hears it.
+    /// A voter that serves clients. This proves that a leader exists, even if the operator cannot reach the leader.
     pub(super) serving: Option<u8>,
 }
 
 impl Voters {
-    /// Sorts these members.
+    /// Groups the voters of `members` by the history state that they report.
     pub(super) fn of(observed: &Observed, members: &Membership) -> Self {
         let mut found = Self::default();
         for id in &members.voters {
@@ -43,7 +46,8 @@ impl Voters {
     }
 }
 
-/// Looks for it; `None` as long as an election may end.
+/// Returns the grouped voters if too few of them have data to elect a leader; `None` while an election can still
+/// succeed.
 pub(super) fn lost(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -61,7 +65,7 @@ pub(super) fn lost(
     (is_lost && voters.without.iter().all(old)).then_some(voters)
 }
 
-/// The names of their pods.
+/// Returns the pod names of the servers `ids`, separated by commas.
 pub(super) fn pods<'a>(
     ensemble: &ValidatedEnsemble,
     ids: impl IntoIterator<Item = &'a u8>,
@@ -71,7 +75,7 @@ pub(super) fn pods<'a>(
 }
 
 impl Facts<'_> {
-    /// What a person has to know and to do where the data of a quorum is gone.
+    /// If a quorum of voters has lost its data, returns the message that explains the loss and the user's options.
     pub(super) fn data_lost(&self) -> Option<String> {
         let lost = lost(self.ensemble, self.observed, self.quorum, self.now)?;
         let pods = |ids: &[u8]| pods(self.ensemble, ids);

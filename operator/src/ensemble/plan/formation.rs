@@ -1,24 +1,24 @@
-//! How an ensemble begins: empty servers have no vote until they are informed that nothing can have been
-//! lost, and that happens once only.
+//! Bootstraps a new ensemble. An empty server has no vote until the operator confirms that it cannot have lost data,
+//! which happens only once in an ensemble's life.
 
 use super::{Place, Quorum, Step, migration};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{History, MemberReport};
 
-/// How far the beginning is.
+/// The progress of an ensemble's bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Forming {
-    /// It is over: an empty volume is a lost one from now on.
+    /// The bootstrap is complete. From now on, an empty volume means lost data.
     Complete,
-    /// Something has to come first.
+    /// The bootstrap is waiting, for the given reason.
     Waits(String),
-    /// The servers are being bootstrapped.
+    /// The plan contains the step that bootstraps the servers.
     Goes,
 }
 
-/// Chooses the servers that may vote although they are empty: all founders, when every one of them
-/// answers and none of them has anything that could be lost.
+/// Plans the bootstrap step, which allows the empty initial voters to vote. All initial voters must answer, and none
+/// may have data that could be lost.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -43,8 +43,8 @@ pub(super) fn plan(
     }
 }
 
-/// The ensemble as it is once somebody leads, or its migration is finished: its beginning is over, and its pods need
-/// nothing any more that they began with.
+/// Returns a copy of `ensemble` whose bootstrap is marked complete if a leader exists or, in a migration, if the
+/// migration has finished. The pod template then drops the parts that only the bootstrap needs.
 pub(super) fn begun(ensemble: &ValidatedEnsemble, observed: &Observed) -> ValidatedEnsemble {
     let mut ensemble = ensemble.clone();
     ensemble.formation.complete |= match ensemble.migration {
@@ -77,7 +77,7 @@ fn choose(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<Vec<Place
                 ));
             }
             History::Damaged => return Err(format!("the volume of {pod} is damaged")),
-            // Bootstrapped by an earlier process of this operator.
+            // An earlier reconcile has already bootstrapped this server.
             History::Whole => {}
             History::Lost => empty.push(Place {
                 server_id: id,
@@ -90,8 +90,9 @@ fn choose(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<Vec<Place
     Ok(empty)
 }
 
-/// Whether the first server of an ensemble that begins with a backup has data: what was restored, or what its volume
-/// had before. Otherwise it may take what was restored, unless there may be newer data on other volumes.
+/// For an ensemble that starts from a backup: whether the first server already has data, either restored or left on its
+/// volume. `Ok(false)` means that it may adopt the restored backup. Fails if other volumes may hold newer data, or if
+/// nothing was restored.
 fn has_data(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

@@ -1,7 +1,9 @@
-//! A migration from a running ensemble: one vote at a time moves between an old server and the new one with its id.
+//! Plans a live migration from a running ensemble. Votes move one at a time from an old server to the new server with
+//! the same id, or back.
 //!
-//! The two must never run as voters at once. So `moved` is on record before an old server is stopped, and keeps it
-//! stopped. An id leaves `moved` only after its new server has said, for the present spec, that the old one may start.
+//! Invariant: the old and the new server of an id never run as voters at the same time. So an id is added to `moved` in
+//! the status before its old server is stopped, and the old server stays stopped while the id is listed. An id leaves
+//! `moved` only after its new server has reported, for the current spec generation, that the old server may start.
 
 mod conditions;
 mod tls;
@@ -24,20 +26,21 @@ use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::{build, certificates};
 use crate::members::VoteAction;
 
-/// How long an old server that has returned may still know the address of a new one under an old name, s: the caches
-/// of CoreDNS and of Java, 30 s each. It could not follow an old leader meanwhile.
+/// Seconds for which a restarted old server may still resolve an old server's name to a new pod: 30 s each for the
+/// CoreDNS and Java caches, plus a margin. Until then it could not connect to an old server that becomes leader.
 const DNS_CACHED_S: i64 = 65;
 
-/// The next step, or what is awaited; `Ok(None)` when the stage is reached.
+/// The next migration step. `Err` describes what to wait for, and `Ok(None)` means that the requested stage is reached.
 type Next = Result<Option<Step>, String>;
 
-/// Whether a server runs with the addresses of the new servers.
+/// Whether the migration's final reconfiguration has taken effect: some new server reports a reconfigured membership
+/// and no migration state.
 pub(super) fn is_finished(observed: &Observed) -> bool {
     let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     reports.any(|report| report.migration.is_none() && report.config.version.0 > 0)
 }
 
-/// The plan while the migration is under way.
+/// Plans a reconcile while a migration is in progress.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
@@ -65,14 +68,14 @@ pub(super) fn plan(
         recovery: recovery::plan(ensemble, observed, &Quorum::default()).record,
         migration: Some(record),
         voter_replicas: ensemble.formation.voters,
-        // Volumes grow afterwards.
+        // Keep the current volume sizes: expansion waits until the migration has finished.
         claims: Claims::of_set(ensemble, observed.voter_set.as_ref()),
         peer_tls: ensemble.tls.peer_phase,
         config_hashes,
         step,
         operation,
         rests: false,
-        // Nothing tells of the old pods, and the ensemble has a voter less while one moves.
+        // Poll quickly while a vote is moving: the old pods are not watched, and the ensemble is one voter short.
         look_again: if moves {
             REQUEUE_AFTER_STEP
         } else {
@@ -81,8 +84,8 @@ pub(super) fn plan(
     }
 }
 
-/// After the finish, old servers that start again would elect a leader among themselves, with outdated data. This stops
-/// and reports them, also if their owner has recreated the StatefulSet without our annotation.
+/// Keeps the old servers stopped after a finished migration, and reports any that reappear. They would elect their own
+/// leader and serve stale data. This applies even if their StatefulSet was recreated without the migration annotation.
 pub(super) fn keep_stopped(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -92,7 +95,8 @@ pub(super) fn keep_stopped(
         return plan;
     };
     let is_given = observed.old.set.as_ref().is_some_and(|set| set.is_given);
-    // The admission policy refuses the old pods of these ids. An ensemble that was created again has no record.
+    // The admission policy rejects the old pods of the ids in `moved`. A recreated `ZkEnsemble` has lost that list, so
+    // assume all ids.
     let moved = match spec.moved() {
         [] if is_given => ensemble.founders().voters.into_iter().collect(),
         moved => moved.to_vec(),
@@ -140,7 +144,7 @@ fn next(voters: &mut Voters<'_>, template: &str, now: Timestamp) -> Next {
     }
 }
 
-/// Fails with these blockers, if there are any.
+/// Fails with the joined `blockers`, unless there are none.
 fn check(blockers: &[String]) -> Result<(), String> {
     match blockers.is_empty() {
         true => Ok(()),
@@ -148,7 +152,7 @@ fn check(blockers: &[String]) -> Result<(), String> {
     }
 }
 
-/// Restarts a new server that runs with an old spec, where that costs no quorum.
+/// Picks an outdated new server to restart, if that does not endanger the quorum.
 fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> {
     let (ensemble, observed) = (voters.ensemble, voters.observed);
     let set = observed.voter_set.as_ref();
@@ -174,7 +178,8 @@ fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> 
     Some(Step::restart(*id, pod, why))
 }
 
-/// Gives an id that nobody votes for to the new server, or back to the old one.
+/// Advances a moved id for which no server votes: gives the vote to the new server or, in a rollback, returns the id to
+/// the old server.
 fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
     let goes_back = voters.stage() == MigrationStage::Follow && voters.may_return(id);
     if goes_back && voters.is_released(id) {
@@ -194,8 +199,8 @@ fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
     }
 }
 
-/// Stops the next old server. A StatefulSet loses pods only at either end, and the leader goes last: so no old server
-/// has to find a new leader under an old name.
+/// Stops the next old server. A StatefulSet can drop only its lowest or highest ordinal. The leader is stopped last, so
+/// that no old server has to find a new leader under an old DNS name.
 fn stop_old(voters: &mut Voters<'_>) -> Next {
     check(&voters.blockers())?;
     let left = &voters.ids - &voters.moved;
@@ -205,7 +210,7 @@ fn stop_old(voters: &mut Voters<'_>) -> Next {
     Ok(voters.scale())
 }
 
-/// Takes the vote from the next new server, so that its old one can return.
+/// Rollback: withdraws the vote of the next new server, so that the old server with its id can start again.
 fn withdraw(voters: &Voters<'_>, now: Timestamp) -> Next {
     check(&[voters.obstacles(), voters.absent()].concat())?;
     let old_ids = voters.old_ids();
@@ -226,7 +231,7 @@ fn withdraw(voters: &Voters<'_>, now: Timestamp) -> Next {
     voters.ask(id, VoteAction::Withdraw)
 }
 
-/// Gives the members the addresses of the new servers.
+/// Plans the final reconfiguration, which replaces the old servers' addresses with those of the new servers.
 fn finish(voters: &mut Voters<'_>) -> Next {
     check(&voters.absent())?;
     let leader = voters.leader().ok_or("waiting for a leader")?;

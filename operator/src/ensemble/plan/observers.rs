@@ -1,5 +1,7 @@
-//! Observers: nothing waits for them, so that several may restart at once; but the first one from a new
-//! template must serve before others follow, and before the voters do.
+//! Plans the rolling restart of observers.
+//!
+//! No quorum depends on observers, so several may be down at once. The first observer with a new template is a canary:
+//! it must serve clients before more healthy observers, or the voters, are restarted.
 
 use k8s_openapi::jiff::Timestamp;
 
@@ -10,34 +12,33 @@ use crate::ensemble::build::Servers;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Of so many observers one may be away in a rollout.
+/// A rollout may take down one in this many observers at a time.
 const OBSERVERS_PER_ABSENCE: usize = 4;
 
-/// How far the observers are.
+/// The rollout and scaling state of all observers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Observers {
-    /// Observers that are wanted.
+    /// Number of observers in the spec.
     pub(super) wanted: usize,
-    /// Observers that are wanted and serve.
+    /// Number of desired observers that are ready and serve clients.
     pub(super) serving: usize,
-    /// Whether a StatefulSet is not as wanted yet.
+    /// Whether an observer StatefulSet is missing or does not have the desired template yet.
     pub(super) objects_pending: bool,
-    /// Pods from an older template.
+    /// Number of observer pods with an outdated template.
     pub(super) outdated: usize,
-    /// Why none of those goes now.
+    /// The reason why no outdated observer can be restarted now.
     pub(super) hold: Option<String>,
-    /// A pod from the wanted template that does not come to run, where no other one shows that the
-    /// template is good.
+    /// Name of an updated observer pod that fails to run, while no other observer proves that the new template works.
     pub(super) failed: Option<String>,
-    /// A pod that has been on its way for a short while.
+    /// Name of an updated observer pod that is still starting, within its grace period.
     pub(super) coming: Option<String>,
-    /// Pods that are not wanted any more.
+    /// Number of observer pods that the spec no longer asks for.
     pub(super) to_prune: usize,
 }
 
 impl Observers {
-    /// Why voters do not follow yet; `None` when what is wanted has passed through the observers. Those
-    /// that have no place to be do not count, as long as others show that what is wanted is good.
+    /// Returns why the voters' rollout must wait for the observers; `None` once the observers are updated. A stuck
+    /// observer, such as an unschedulable one, is ignored if another observer proves that the template works.
     pub(super) fn holds_voters(&self) -> Option<String> {
         if self.objects_pending {
             return Some("waiting until the StatefulSets of observers are written".to_owned());
@@ -57,7 +58,7 @@ impl Observers {
     }
 }
 
-/// An observer and what is known about its template.
+/// An observer pod, with its zone and whether its template is outdated.
 struct Seen<'a> {
     id: u8,
     zone: &'a str,
@@ -66,13 +67,13 @@ struct Seen<'a> {
 }
 
 impl Seen<'_> {
-    /// Whether clients can use it.
+    /// Whether the observer serves clients, is ready and is not terminating.
     fn works(&self) -> bool {
         serves(self.pod) && self.pod.ready_since.is_some() && !self.pod.terminating
     }
 }
 
-/// Looks at them, and chooses one to restart.
+/// Computes the state of the observers, and picks an outdated one to restart if that is safe.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     template: &dyn Fn(Servers<'_>) -> String,
@@ -95,7 +96,8 @@ pub(super) fn plan(
                 id: *id,
                 zone: &group.zone,
                 pod,
-                // Of a StatefulSet that is not as wanted nothing is known.
+                // No pod counts as outdated until its StatefulSet has the desired template, because the target revision
+                // is unknown.
                 outdated: revision.is_some() && pod.revision.as_ref() != revision,
             });
         }
@@ -155,7 +157,8 @@ fn choose(
     if let Some(absent) = absent {
         return Ok(restart(absent, RestartReason::OutdatedAndAbsent));
     }
-    // One that serves and is not ready may be that by its old spec, and waits for nothing.
+    // An observer that serves but stays unready may be unready because of its old spec, so restart it without further
+    // checks.
     let unready = outdated().find(|s| {
         let since = s.pod.unready_since.filter(|_| s.pod.ready_since.is_none());
         since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
@@ -183,7 +186,8 @@ fn choose(
             counted(missing, "observer")
         ));
     }
-    // Where fewest are away, so that no zone is left without one for longer than must be.
+    // Prefer the zone with the fewest unavailable observers, so that no zone is without observers longer than
+    // necessary.
     let away_in = |zone: &str| away.iter().filter(|s| s.zone == zone).count();
     let next = outdated().max_by_key(|s| (std::cmp::Reverse(away_in(s.zone)), s.id));
     let next = next.ok_or_else(|| "waiting for observers to stop".to_owned())?;
@@ -208,7 +212,7 @@ mod tests {
         plan(ensemble, &template, observed, quorum, now())
     }
 
-    /// The pod that is restarted, or what is awaited.
+    /// Returns the text of the planned restart, or the reason for waiting.
     #[track_caller]
     fn next(replicas: i32, change: impl FnOnce(&mut Observed)) -> String {
         let ensemble = valid_with_observers(replicas);
@@ -271,7 +275,7 @@ mod tests {
             change(o, "c", 99, updated);
         };
         assert_eq!(next(12, first_serves), restarts("demo-observer-c-2"));
-        // Then a quarter of them may be away, in different zones.
+        // Once the first updated observer serves, a quarter of the observers may be down, spread over the zones.
         let second_starts = |o: &mut Observed| {
             first_serves(o);
             change(o, "c", 98, starts);
@@ -366,7 +370,7 @@ mod tests {
         assert_eq!(restarted(&|_| {}).as_deref(), Some("demo-voter-2"));
         let starting = |o: &mut Observed| change(o, "a", 32, starts);
         assert_eq!(restarted(&starting), None);
-        // Others show that the new spec is good.
+        // One crashing observer does not block the voters, because the other observers prove that the new spec works.
         let crashing = |o: &mut Observed| {
             starting(o);
             change(o, "a", 32, |pod| pod.crashing = true);

@@ -1,4 +1,4 @@
-//! How long it waits for what, and how far behind somebody may be: to the second and to the proposal.
+//! Boundary tests for the planner's timeouts, grace periods and maximum replication lag.
 
 use quorate_crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE};
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::ensemble::observe::Fault;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers};
 
-/// From which second on something is so.
+/// Asserts that the predicate is false at `seconds` and true one second later.
 #[track_caller]
 fn begins_after(seconds: i64, is_so: impl Fn(i64) -> bool) {
     assert!(!is_so(seconds) && is_so(seconds + 1), "after {seconds} s");
@@ -44,7 +44,7 @@ fn what_takes_too_long_is_called_a_fault() {
         let mut election = rest().leaderless();
         election.voter_set.as_mut().unwrap().created = Some(seconds_ago(seconds));
         assert_eq!(reason(&election, DEGRADED), "QuorumLost");
-        // Only the first election has a grace period.
+        // Only an ensemble that is still bootstrapping gets a grace period before it reports `QuorumLost`.
         let mut young = valid(3);
         young.formation.complete = false;
         condition(&plan(&young, &election, now()), DEGRADED).reason == "QuorumLost"
@@ -75,7 +75,7 @@ fn voters_wait_for_an_observer_as_long_as_a_start_may_take() {
     });
 }
 
-/// Voter 1 is from an old template and away, and voter 3 has been away for so many seconds.
+/// Builds an ensemble in which voter 1 is outdated and down, and voter 3 has been starting for `seconds`.
 fn two_away(seconds: i64) -> Observed {
     let observed = healthy(&valid(3), 2).outdated(&[1]);
     observed.starting(1, 200).starting(3, seconds)
@@ -88,7 +88,7 @@ fn a_voter_that_is_away_waits_for_another_one_that_starts() {
     let goes = "restarting demo-voter-0 with the new spec";
     assert_eq!(reported(two_away(20)), waits);
     assert_eq!(reported(two_away(200)), goes);
-    // One that will not come back as it is has nothing to wait for.
+    // A crashing voter cannot recover with its old template, so its restart does not wait for the starting voter.
     assert_eq!(reported(two_away(20).crashing(1)), goes);
 }
 
@@ -98,7 +98,8 @@ fn where_no_voter_is_heard_it_waits_longer_for_those_that_start() {
         plan(ensemble, observed, now()).step.is_some()
     };
     begins_after(START_GRACE_S, |seconds| goes(&valid(3), &two_away(seconds)));
-    // They may follow a leader that is not heard either.
+    // If no voter answers, the starting voters may be following a leader that is unreachable too, so the longer
+    // deadline applies.
     begins_after(PROGRESS_DEADLINE_S, |seconds| {
         goes(&valid(3), &two_away(seconds).silent(2))
     });

@@ -1,8 +1,8 @@
 //! Turns on TLS between the servers of a running ensemble, with one rolling restart for each phase.
 //!
 //! Invariant: running servers are at most one phase apart, so any two can connect. The phase is recorded in the status
-//! before any object changes. It advances only when every server has shown that it runs with the current one. The pod's
-//! revision is no such evidence, because the kubelet may have mounted an outdated ConfigMap.
+//! before any object changes. It advances only when every server has reported that it runs with the current phase. The
+//! pod's revision does not prove that, because the kubelet may have mounted an outdated ConfigMap.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// The ensemble in its next phase, if that is safe now.
+/// Returns `ensemble` with the next peer TLS phase if advancing is safe now, and unchanged otherwise.
 pub(super) fn advanced<'a>(
     ensemble: &'a ValidatedEnsemble,
     observed: &Observed,
@@ -38,8 +38,9 @@ pub(super) fn advanced<'a>(
     Cow::Owned(ensemble)
 }
 
-/// A pod that may run with the previous phase. One without an address has no process yet, and starts with the current
-/// file or a later one. A voter is always awaited: the next rollout needs it anyway.
+/// Finds a pod that may still run with the previous TLS phase. A pod without an IP address is skipped: it has no
+/// process yet, and will start with the current config or a later one. Voters are never skipped, because the next
+/// rollout needs them anyway.
 fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
     let revision = settings_revision(ensemble);
     let is_current = |pod: &ServerPod| {
@@ -60,7 +61,7 @@ fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> 
 }
 
 impl Facts<'_> {
-    /// `Ready` or `Progressing` while the servers are not in the last phase.
+    /// Returns the `Ready` or `Progressing` condition while peer TLS has not reached the mode in the spec.
     pub(super) fn peer_tls(&self, kind: &'static str) -> Option<Condition> {
         let phase = self.ensemble.tls.peer_phase;
         if phase == self.ensemble.tls.peer.into() {
@@ -92,7 +93,7 @@ mod tests {
     use crate::ensemble::plan::tests::condition;
     use crate::fixtures::{healthy, now, seconds_ago, valid_with_backup, valid_with_tls};
 
-    /// An ensemble with a backup, all of whose servers run with this phase.
+    /// Builds an ensemble with a backup server, in which all servers run with the TLS phase `phase`.
     fn in_phase(phase: PeerTlsPhase) -> (ValidatedEnsemble, Observed) {
         let mut ensemble = valid_with_backup();
         ensemble.tls = valid_with_tls(None).tls;
@@ -125,7 +126,7 @@ mod tests {
             assert_eq!(first.peer_tls, next);
             let ready = condition(&first, condition_type::READY);
             assert_eq!(ready.reason, "UpdatingObjects");
-            // The servers' reports are still those of the previous phase.
+            // The phase does not advance again while the servers still report the previous phase.
             assert_eq!(plan(&in_phase(next).0, &observed, now()).peer_tls, next);
         }
         let (ensemble, observed) = in_phase(Require);

@@ -1,5 +1,5 @@
-//! What people and the loop learn while something is under way: the reasons of Ready and Progressing, the
-//! operation in the status, and when the next look is.
+//! Tests how the planner reports progress: the reasons of `Ready` and `Progressing`, the operation in the status, and
+//! the requeue interval.
 
 use quorate_crd::condition_type::{PROGRESSING, READY};
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::fixtures::{healthy, now, valid, valid_with_observers};
 use crate::members::History;
 
-/// Ready, Progressing, operation and the pause in ms.
+/// Formats the plan's `Ready` reason, `Progressing` reason, operation and requeue interval in milliseconds.
 fn reported(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let plan = plan(ensemble, observed, now());
     let operation = plan.operation.as_ref().map_or("-", |o| o.kind.as_str());

@@ -1,4 +1,4 @@
-//! Who leads, who takes part and who the members are, from what the servers say.
+//! Derives the leader, the in-sync voters and the current membership from the servers' status reports.
 
 use std::collections::BTreeSet;
 
@@ -7,27 +7,28 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{Learner, MemberReport, ReportedRole};
 
-/// The ensemble as its servers describe it.
+/// The state of the ensemble's quorum, according to the servers' reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quorum {
-    /// The server that leads with a quorum; a leader cut off from the others is none.
+    /// Id of the leader. A server that claims to lead but has no quorum behind it does not count.
     pub leader: Option<u8>,
-    /// Voters that take part under that leader, itself included: those that say so, and those
-    /// that the leader counts as synchronized even if they cannot be reached from here.
+    /// The voters that are in sync with the leader, including the leader. A voter counts if it reports so itself, or if
+    /// the leader reports it as synchronized, even when the operator cannot reach it.
     pub participants: BTreeSet<u8>,
-    /// Voters that answered.
+    /// Number of voters that answered the status request.
     pub answered: usize,
-    /// The members: the newest config that is known to be in force.
+    /// The newest membership config that is known to be committed.
     pub members: Membership,
-    /// Whether the leader has proposed another config that is not in force yet.
+    /// Whether the leader has proposed a reconfiguration that is not committed yet.
     pub changing: bool,
-    /// The highest id that has a vote in any config that a voter may go by: for lack of its pod
-    /// nobody could lead.
+    /// The highest voter id in any current or proposed config that a voter reports. Pods up to this id must exist, or
+    /// an election might not find a quorum.
     pub highest: u8,
 }
 
 impl Quorum {
-    /// Reads the reports. At most one claim to lead can have a quorum of its own config behind it.
+    /// Evaluates the servers' reports. A claim to lead counts only if a quorum of the claimant's own config supports
+    /// it.
     pub(crate) fn read(ensemble: &ValidatedEnsemble, observed: &Observed) -> Self {
         let reports = || {
             observed
@@ -37,7 +38,7 @@ impl Quorum {
         };
         let recorded = ensemble.recorded.clone();
         let recorded = recorded.unwrap_or_else(|| ensemble.founders());
-        // What a server knows to be in force is so, whether or not anybody leads.
+        // A config that any server reports as active is committed, even if there is no leader now.
         let known = reports()
             .map(|report| Membership::from(&report.config))
             .filter(|config| config.version > recorded.version && !config.voters.is_empty())
@@ -46,7 +47,7 @@ impl Quorum {
         let led = reports()
             .filter(|report| report.serving && leads(report))
             .filter_map(|claim| Led::by(claim, observed))
-            // One from before the last change of the members is past.
+            // Ignore a stale leader whose config predates the latest known reconfiguration.
             .filter(|led| led.members.version >= known.version)
             .max_by_key(|led| led.members.version);
         let members = led.as_ref().map_or(known, |led| led.members.clone());
@@ -56,7 +57,7 @@ impl Quorum {
             .filter(|id| report_of(observed, **id).is_some())
             .count();
         let changing = led.as_ref().is_some_and(|led| led.changing);
-        // A voter may not have heard yet that others were let go, and need them.
+        // A voter that has not learned of a removal yet still needs the removed servers for its quorum.
         let needs = reports()
             .filter(|report| members.voters.contains(&report.server_id))
             .flat_map(|report| report.config.voters.union(&report.config.proposed_voters));
@@ -72,7 +73,7 @@ impl Quorum {
         }
     }
 
-    /// Voters that do not take part.
+    /// Returns the voters that are not in sync with a leader.
     pub(crate) fn absent(&self) -> BTreeSet<u8> {
         &self.members.voters - &self.participants
     }
@@ -86,7 +87,7 @@ pub(super) fn report_of(observed: &Observed, id: u8) -> Option<&MemberReport> {
     observed.voters.get(&id)?.report.as_ref()
 }
 
-/// The server that others follow, whether or not it answers itself.
+/// Returns the leader that a serving voter reports, even if the operator cannot reach that leader.
 pub(super) fn followed(observed: &Observed) -> Option<u8> {
     let reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     reports
@@ -94,7 +95,7 @@ pub(super) fn followed(observed: &Observed) -> Option<u8> {
         .find_map(|report| report.leader)
 }
 
-/// What the leader says about one of its learners.
+/// Returns the leader's report about its learner `id`.
 pub(super) fn learner_of<'a>(
     observed: &'a Observed,
     quorum: &Quorum,
@@ -107,7 +108,7 @@ pub(super) fn learner_of<'a>(
         .find(|learner| learner.server_id == id)
 }
 
-/// A claim to lead with a quorum behind it.
+/// A server's claim to be the leader, confirmed by a quorum of its config.
 struct Led {
     leader: u8,
     participants: BTreeSet<u8>,

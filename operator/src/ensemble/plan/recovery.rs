@@ -1,8 +1,9 @@
-//! After the loss of a quorum: the ensemble continues from the one server that a person chose. It gets a config in
-//! which it votes alone, newer than any that there was, and the others join it by the usual scaling.
+//! Forced recovery after the loss of a quorum: the ensemble continues from one server that the user chose. That server
+//! gets a config in which it is the only voter, with a version above all earlier ones. The other servers rejoin through
+//! normal scaling.
 //!
-//! What those others acknowledged and that server does not have is lost by this. So it is done on request only, once
-//! for each request, and never where a quorum could still come back.
+//! Writes that only the other servers had are lost. So a recovery runs only on request, once per request, and never
+//! while a quorum could still come back.
 
 use std::collections::BTreeSet;
 
@@ -17,23 +18,24 @@ use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, History, MemberReport};
 
-/// So many epochs are left out. Servers take a leader whose epoch is so much higher than theirs for one with another
-/// history, and get its whole state.
+/// Number of epochs that a recovery skips. A server treats a leader whose epoch is this far ahead as having a different
+/// history, and fetches a full snapshot from it.
 const EPOCH_LEAP: u64 = 1 << 16;
 
-/// The last epoch that a config may have: versions are signed.
+/// Exclusive limit on the epoch before a recovery, so that the new config version still fits a signed 64-bit zxid.
 const EPOCH_MAX: u64 = (1 << 31) - EPOCH_LEAP;
 
-/// What is on record of recoveries, and what is to be done.
+/// The recovery record for the status, and the resulting membership and step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Recovering {
     pub(super) record: Option<Recovery>,
-    /// The members from here on, where a request was just accepted.
+    /// The forced single-voter membership, if a recovery request was accepted in this reconcile.
     pub(super) forced: Option<Membership>,
     pub(super) step: Option<Step>,
 }
 
-/// Decides a request that was not decided before, and restarts whoever does not know of the last recovery.
+/// Accepts or refuses a new recovery request, and restarts servers that still use a config from before the last
+/// recovery.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -61,7 +63,7 @@ pub(super) fn plan(
             Recovering {
                 record: Some(record),
                 forced: Some(forced),
-                // The next look has it on record, and goes on.
+                // Restart nothing yet: the next reconcile finds the decision in the status and continues.
                 step: None,
             }
         }
@@ -72,7 +74,7 @@ pub(super) fn plan(
                 ..record.cloned().unwrap_or_default()
             };
             Recovering {
-                // The recovery before it goes on, however often a person asks again.
+                // A refused request must not interrupt an earlier recovery that is still in progress.
                 step: restart_unaware(ensemble, observed, quorum, &record),
                 record: Some(record),
                 forced: None,
@@ -81,7 +83,8 @@ pub(super) fn plan(
     }
 }
 
-/// Whether the ensemble may continue from one server, and by which config; otherwise why not, and what to do.
+/// Validates a recovery request. Returns the surviving pod, its last zxid and the forced membership, or the reason for
+/// the refusal with advice.
 fn decide(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -129,7 +132,8 @@ fn decide(
     Ok((request.from, request.zxid, forced))
 }
 
-/// The server that is named, if it is as it was seen.
+/// Returns the voter that the request names, if it is reachable, has intact data, and is still at the zxid in the
+/// request.
 fn survivor<'a>(
     ensemble: &ValidatedEnsemble,
     observed: &'a Observed,
@@ -161,7 +165,8 @@ fn survivor<'a>(
     Ok((*id, report))
 }
 
-/// Servers that are no members and do not answer: one of them may have got a vote that nobody has reported yet.
+/// Returns the unreachable servers that are not known voters. Any of them may have become a voter in a reconfiguration
+/// that no server has reported yet.
 fn unheard(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
     let places = observed
         .voter_set
@@ -171,7 +176,7 @@ fn unheard(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
     others.filter(|id| report_of(observed, *id).is_none())
 }
 
-/// Whoever has most is the one to continue from.
+/// Fails if another reachable voter has a newer history than the chosen survivor.
 fn check_others(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -192,7 +197,8 @@ fn check_others(
     }
 }
 
-/// Silence proves nothing: voters that do not answer may have data, and even a leader.
+/// Fails if a quorum could still come back. An unreachable voter may have data, or even follow a leader, so it counts
+/// unless the user has abandoned it.
 fn check_quorum(
     ensemble: &ValidatedEnsemble,
     quorum: &Quorum,
@@ -231,7 +237,8 @@ fn check_quorum(
     ))
 }
 
-/// A version above all that was ever in force, also at servers that do not answer.
+/// Returns a config version above any that was ever committed, even on unreachable servers; `None` if the epochs are
+/// exhausted.
 fn next_version(observed: &Observed, quorum: &Quorum) -> Option<ConfigVersion> {
     let reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     let epochs = reports.flat_map(|report| {
@@ -246,8 +253,8 @@ fn next_version(observed: &Observed, quorum: &Quorum) -> Option<ConfigVersion> {
     (epoch < EPOCH_MAX).then_some(ConfigVersion((epoch + EPOCH_LEAP) << 32))
 }
 
-/// Restarts a server that runs by a config from before the last recovery: the one that is to lead, and those that
-/// serve clients all the same, because they were cut off. Others that look for a leader learn of it from the new one.
+/// Restarts a server whose config predates the last recovery, if it is the chosen survivor or still serves clients in a
+/// partition. Servers that are looking for a leader get the new config from the new leader and need no restart.
 fn restart_unaware(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

@@ -1,6 +1,6 @@
-//! What users of other operators and charts complained of, each as a test of its name: an operator
-//! that decides so makes the same mistake. (pravega/zookeeper-operator, bitnami/charts, strimzi,
-//! Altinity/clickhouse-operator, etcd-io/etcd-operator; the numbers are those of their issues.)
+//! Regression tests for bugs that users reported against other operators and charts, such as
+//! pravega/zookeeper-operator, bitnami/charts, strimzi, Altinity/clickhouse-operator and etcd-io/etcd-operator. Each
+//! test cites the upstream issues.
 
 mod spec_fields;
 
@@ -26,12 +26,12 @@ use crate::fixtures::{
 };
 use crate::members::{ConfigVersion, History, Learner};
 
-/// The additions to pods, to be changed.
+/// Returns the voters' pod template in `spec`, inserting a default if it is missing.
 fn template(spec: &mut ZkEnsembleSpec) -> &mut Template {
     spec.voters.template.get_or_insert_default()
 }
 
-/// An ensemble that formed with so many voters, and of which `wanted` are wanted now.
+/// Builds an ensemble that was bootstrapped with `voters` voters and whose spec now asks for `wanted`.
 pub(super) fn formed(voters: i32, wanted: u8) -> ValidatedEnsemble {
     ValidatedEnsemble {
         replicas: wanted,
@@ -39,7 +39,7 @@ pub(super) fn formed(voters: i32, wanted: u8) -> ValidatedEnsemble {
     }
 }
 
-/// Adds the pod of a server that follows `leader` without a vote and has all that it has.
+/// Adds a joining member: a server that is in sync with `leader` but has no vote yet.
 pub(super) fn with_joiner(
     mut observed: Observed,
     of: &ValidatedEnsemble,
@@ -69,8 +69,8 @@ fn reason_of(plan: &Plan, kind: &str) -> &'static str {
         .reason
 }
 
-/// bitnami/charts 32542, 1031: one became three and came up empty, since two empty servers outvoted
-/// the one with data.
+/// bitnami/charts#32542, #1031: scaling from one server to three lost all data, because the two empty servers outvoted
+/// the server with data.
 #[test]
 fn servers_without_data_never_outvote_the_one_that_has_it() {
     let grows = formed(1, 3);
@@ -97,15 +97,15 @@ fn servers_without_data_never_outvote_the_one_that_has_it() {
         .learners
         .clear();
     assert_eq!(plan(&grows, &unknown, now()).step, None);
-    // Until it has its vote, no other server hears of it as a voter.
+    // The joining server is not in the planned membership until the reconfiguration has given it a vote.
     assert_eq!(
         plan(&grows, &level, now()).members.voters,
         BTreeSet::from([1])
     );
 }
 
-/// pravega/zookeeper-operator 240, 102, 132: no answer from DNS was taken for no ensemble, and a blank
-/// one was begun.
+/// pravega/zookeeper-operator#240, #102, #132: a failed DNS lookup was mistaken for a missing ensemble, and an empty
+/// one was bootstrapped.
 #[test]
 fn silence_and_empty_volumes_begin_no_second_ensemble() {
     let three = valid(3);
@@ -124,7 +124,7 @@ fn silence_and_empty_volumes_begin_no_second_ensemble() {
         "all volumes of an ensemble that served are lost"
     );
     assert_eq!(reason_of(&after, QUORUM_AVAILABLE), "QuorumDataLost");
-    // The same servers at the very beginning are informed that they may.
+    // In a new ensemble, the same empty servers are bootstrapped.
     let mut young = valid(3);
     young.formation.complete = false;
     let reported = plan(&young, &empty, now()).step;
@@ -132,14 +132,13 @@ fn silence_and_empty_volumes_begin_no_second_ensemble() {
         matches!(&reported, Some(Step::Form { servers, .. }) if servers.len() == 3),
         "{reported:?}"
     );
-    // Not while one of them does not answer, or has data.
+    // There is no bootstrap while a server is unreachable or has data.
     assert_eq!(plan(&young, &empty.clone().silent(2), now()).step, None);
     empty.voter_mut(3).report.as_mut().unwrap().zxid_logged = "0x100000001".to_owned();
     assert_eq!(plan(&young, &empty, now()).step, None);
 }
 
-/// pravega/zookeeper-operator 94, 448, 315 and others: a volume of an earlier time came back with the
-/// members of that time.
+/// pravega/zookeeper-operator#94, #448, #315 and others: a reused volume brought back an outdated membership.
 #[test]
 fn every_pod_starts_with_the_members_of_today() {
     let mut shrunk = formed(3, 1);
@@ -166,8 +165,8 @@ fn every_pod_starts_with_the_members_of_today() {
     assert_eq!(text.matches("\nserver.").count(), 1, "{text}");
 }
 
-/// pravega/zookeeper-operator 92, 376, 393, 615: when all pods were gone, starting them needed a
-/// reconfiguration, and that a quorum.
+/// pravega/zookeeper-operator#92, #376, #393, #615: after all pods were lost, starting them needed a reconfiguration,
+/// which needed a quorum.
 #[test]
 fn all_pods_gone_changes_nothing() {
     let five = valid(5);
@@ -178,7 +177,7 @@ fn all_pods_gone_changes_nothing() {
     assert_eq!(planned.members, five.founders());
 }
 
-/// etcd-io/etcd-operator 193: lost pods were read as a smaller ensemble that was wanted.
+/// etcd-io/etcd-operator#193: lost pods were mistaken for a requested scale-down.
 #[test]
 fn lost_pods_are_not_taken_for_a_wish() {
     let five = valid(5);
@@ -186,8 +185,8 @@ fn lost_pods_are_not_taken_for_a_wish() {
     assert_eq!((planned.voter_replicas, planned.step), (5, None));
 }
 
-/// pravega/zookeeper-operator 312, 314: volumes in use were deleted by an operator that read old
-/// objects. This one may not delete any; of what it may delete, what voters need is never pruned.
+/// pravega/zookeeper-operator#312, #314: an operator that read stale objects deleted volumes that were in use. The RBAC
+/// rules of Quorate's operator do not allow it to delete volumes at all.
 #[test]
 fn no_volume_may_be_deleted() {
     let root = concat!(
@@ -222,7 +221,7 @@ fn no_volume_may_be_deleted() {
     );
 }
 
-/// Altinity/clickhouse-operator 1598, strimzi 1001, 7685: the next pod went before the last one was
+/// Altinity/clickhouse-operator#1598, strimzi#1001, #7685: a rollout restarted the next pod before the previous one was
 /// back.
 #[test]
 fn next_pod_stays_until_the_last_one_is_back() {
@@ -237,7 +236,7 @@ fn next_pod_stays_until_the_last_one_is_back() {
     }
 }
 
-/// strimzi 1262, 1332: without a leader nothing was done at all, not even what brings one back.
+/// strimzi#1262, #1332: without a leader the operator did nothing, not even the restarts that would have restored one.
 #[test]
 fn broken_pods_are_mended_without_a_leader() {
     let three = valid(3);
@@ -249,10 +248,10 @@ fn broken_pods_are_mended_without_a_leader() {
     );
 }
 
-/// pravega/zookeeper-operator 493, 569, 216: a failed or overtaken change blocked everything after it.
+/// pravega/zookeeper-operator#493, #569, #216: a failed or superseded change blocked all later changes.
 #[test]
 fn changed_minds_are_followed_from_wherever_it_stands() {
-    // Three were to become five; the fourth has its vote when three are wanted again.
+    // A scale-up from three voters to five is reverted after the fourth voter has been added.
     let mut between = valid(3);
     between.recorded = Some(Membership {
         version: ConfigVersion(7),
@@ -288,7 +287,7 @@ fn changed_minds_are_followed_from_wherever_it_stands() {
         5,
         "its pod stays as long as it votes"
     );
-    // A template that does not run is taken back: its pod goes at once, and no other.
+    // After a bad template is reverted, the crashing pod is restarted at once, and no other pod.
     let three = valid(3);
     let reverted = healthy(&three, 1).outdated(&[2]).crashing(2);
     let step = plan(&three, &reverted, now()).step;
@@ -298,7 +297,7 @@ fn changed_minds_are_followed_from_wherever_it_stands() {
     );
 }
 
-/// kubernetes/kubernetes 67250: a bad template went on to the next pod when that happened to be away.
+/// kubernetes/kubernetes#67250: a bad template spread to the next pod when that pod happened to be down.
 #[test]
 fn a_template_that_does_not_run_does_not_spread() {
     let five = valid(5);
@@ -311,7 +310,7 @@ fn a_template_that_does_not_run_does_not_spread() {
     assert_eq!(reason_of(&planned, PROGRESSING), "RollingOut");
 }
 
-/// pravega/zookeeper-operator 625: a restart that was asked for was undone.
+/// pravega/zookeeper-operator#625: a requested restart was undone.
 #[test]
 fn restart_on_demand_is_a_rollout_of_its_own() {
     let mut object = ensemble(3);
@@ -328,7 +327,7 @@ fn restart_on_demand_is_a_rollout_of_its_own() {
     assert_eq!(template(&object), after, "once");
 }
 
-/// zalando/postgres-operator 867: a budget for a single pod blocks every drain for ever.
+/// zalando/postgres-operator#867: a PodDisruptionBudget for a single pod blocks node drains forever.
 #[test]
 fn single_voter_blocks_no_drain() {
     let budget = |ensemble: &ValidatedEnsemble| {

@@ -1,8 +1,8 @@
-//! Which servers are to vote: the first so many by their ids, but for those that have been unavailable
-//! for longer than a person allows, for each of which another one stands in until it is back.
+//! Chooses the desired voters: ids 1 to `replicas`, except that a spare server substitutes for each voter that has been
+//! unavailable for longer than `replaceUnavailableAfter`.
 //!
-//! The one that is lost keeps its pod and its volume: what is on it may be needed, and whether a node
-//! comes back only a person can know. Once it takes part again it gets its vote back.
+//! A replaced voter keeps its pod and its volume, because its data may be needed and only the user can know whether its
+//! node will return. It gets its vote back once it is in sync again.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// The ids of the servers that are to vote while these are lost.
+/// Returns the ids of the desired voters, with a spare id in place of each id in `unavailable`.
 pub(super) fn wanted(ensemble: &ValidatedEnsemble, lost: &BTreeSet<u8>) -> BTreeSet<u8> {
     let mut wanted = ensemble.wanted();
     let spare = (ensemble.replicas + 1..=VOTER_ID_MAX).take(lost.len());
@@ -21,8 +21,8 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble, lost: &BTreeSet<u8>) -> BTree
     &wanted - lost
 }
 
-/// The servers that have been unavailable for too long. Without a leader nobody can be replaced, and
-/// what a person has to look at first is something else.
+/// Returns the voters that have been unavailable for long enough to be replaced. Empty if there is no leader, because a
+/// replacement needs one and the lost quorum is the more urgent problem.
 pub(super) fn lost(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -39,8 +39,8 @@ pub(super) fn lost(
     ensemble.wanted().into_iter().filter(is_lost).collect()
 }
 
-/// A server that ends again and again, or cannot be started where it is, is not lost: another one of
-/// the same spec would do the same.
+/// Whether the pod has been down for at least `after_s` seconds. A pod that crashes or cannot start on its node does
+/// not count, because a replacement with the same spec would fail in the same way.
 fn is_lost(pod: &ServerPod, after_s: i64, now: Timestamp) -> bool {
     let fails = pod.node.is_some() && (pod.crashing || pod.trouble.is_some());
     let since = pod.unready_since;
@@ -61,7 +61,7 @@ mod tests {
         }
     }
 
-    /// A server is there without a vote, and has what the others have.
+    /// Adds server `id` as a non-voting learner that is in sync with the leader.
     fn come(ensemble: &ValidatedEnsemble, observed: &mut Observed, id: u8, voters: &BTreeSet<u8>) {
         observed.voters.insert(id, voter(ensemble, id, voters, 1));
         let leader = observed.voter_mut(1).report.as_mut().unwrap();
@@ -74,7 +74,7 @@ mod tests {
         });
     }
 
-    /// Server 2 has been away for so many seconds, and server 4 is there with what the others have.
+    /// Builds an ensemble in which voter 2 has been down for `seconds`. `with_spare` adds server 4 as an in-sync spare.
     fn away(ensemble: &ValidatedEnsemble, seconds: i64, with_spare: bool) -> Observed {
         let mut observed = healthy(ensemble, 1).starting(2, seconds);
         if with_spare {
@@ -145,7 +145,7 @@ mod tests {
         assert_eq!(concluded(&ensemble, &observed).voter_replicas, 3);
     }
 
-    /// All of these answer by a config of these voters.
+    /// Makes every server report a new config with `voters` as its voters.
     fn agreed(mut observed: Observed, voters: &BTreeSet<u8>) -> Observed {
         for pod in observed.voters.values_mut() {
             if let Some(report) = &mut pod.report {
@@ -191,7 +191,7 @@ mod tests {
             panic!("{:?}", plan.step);
         };
         assert_eq!((joining, leaving), (2, 4));
-        // Not before it has been well for a while.
+        // The returning server gets its vote back only after it has been ready for the stabilization period.
         observed.voter_mut(2).ready_since = Some(seconds_ago(3));
         assert_eq!(concluded(&ensemble, &observed).step, None);
     }

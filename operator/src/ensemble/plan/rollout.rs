@@ -1,12 +1,11 @@
-//! Restarts: which pod goes next so that all come back from the template that is wanted.
+//! Plans the rolling restart of voters: which outdated pod is deleted next.
 //!
-//! - an outdated pod that takes no part in the ensemble may go at once, since nothing is lost by
-//!   it; this also is how reverting a bad spec repairs the ensemble;
-//! - an outdated pod that takes part and is not ready will not become so by itself: it may go when all
-//!   others are well;
-//! - any other outdated pod that takes part may go only when all voters take part, are ready and have
-//!   been so for a while, after the observers, followers before the leader. The leader passes on the
-//!   lead when it is asked to stop.
+//! - A voter that is down may be restarted without waiting for a quorum, because the quorum does not depend on it. This
+//!   is also how reverting a bad spec repairs the ensemble.
+//! - A voter that is in sync but unready may never become ready with its old template. It is restarted once all other
+//!   voters are healthy.
+//! - Any other voter is restarted only after the observers, and only when all voters are in sync and have been ready
+//!   for `STABILIZATION_S`. Followers go before the leader, which transfers leadership when it is stopped.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +19,14 @@ use super::{
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// How far the pods are from the template that is wanted.
+/// The progress of the voters' rolling update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Rollout {
-    /// The objects are not there or not as wanted yet; nothing is known about pods.
+    /// The StatefulSet is missing or does not have the desired template yet, so it is unknown which pods are outdated.
     ObjectsPending,
-    /// Every pod that exists is from the wanted template.
+    /// Every existing voter pod has the desired template.
     Done,
-    /// Pods with these server ids are from an older template; `hold` says why none goes now.
+    /// The pods of the servers `ids` are outdated. `wait_reason` says why none of them can be restarted now.
     Outdated { ids: Vec<u8>, hold: Option<String> },
 }
 
@@ -66,12 +65,12 @@ pub(super) fn plan(
     }
 }
 
-/// Whether a pod does not come to run as it is.
+/// Whether the pod is failing to run: it crashes, Kubernetes reports a problem, or it has no IP address.
 pub(super) fn is_stuck(voter: &ServerPod) -> bool {
     voter.crashing || voter.trouble.is_some() || voter.ip.is_none()
 }
 
-/// One of these other voters that do not take part, of which nothing bad is known.
+/// Finds a voter in `absent`, other than `candidate`, that appears to be starting normally, and returns its pod name.
 fn on_its_way(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -79,7 +78,8 @@ fn on_its_way(
     candidate: u8,
     now: Timestamp,
 ) -> Option<String> {
-    // Who says nothing may take part under a leader that says nothing, as long as nobody looks for a leader.
+    // If no voter answers at all, they may be serving under a leader that the operator cannot reach either. Use the
+    // longer grace period then.
     let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     let unseen = ensemble.formation.complete && reports.next().is_none();
     let grace_s = if unseen {
@@ -99,7 +99,8 @@ fn on_its_way(
     coming.map(|id| ensemble.pod_of(*id))
 }
 
-/// Waits until every member takes part and has been ready for a while.
+/// Checks that every voter is in sync and has been ready for `STABILIZATION_S`, and that no reconfiguration is in
+/// progress. The error describes what to wait for.
 pub(super) fn wait_for_all(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -122,7 +123,8 @@ pub(super) fn wait_for_all(
     Ok(())
 }
 
-/// The voters that take part as far as anybody knows: where the leader says nothing, those that follow it say so.
+/// Returns the voters that are known to be in sync. If no leader is confirmed, these are the serving voters and the
+/// leader that they report.
 fn present(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
     if quorum.leader.is_some() {
         return quorum.participants.clone();
@@ -133,7 +135,8 @@ fn present(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
     &present & &quorum.members.voters
 }
 
-/// Waits until every member takes part and all but these have been ready for a while.
+/// Checks that every voter outside `unready` is in sync and has been ready for `STABILIZATION_S`, and that no
+/// reconfiguration is in progress.
 fn wait_for_others(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -155,7 +158,7 @@ fn wait_for_others(
     Ok(())
 }
 
-/// Chooses one of these, which take part and are not ready: the leader last.
+/// Picks one of the voters that are in sync but unready, the leader last.
 fn choose_unready<'a>(
     observed: &Observed,
     quorum: &Quorum,
@@ -167,7 +170,8 @@ fn choose_unready<'a>(
     let follower = unready.iter().rev().find(|(id, _)| Some(*id) != leader);
     let next = follower.unwrap_or(first);
     let since = next.1.unready_since;
-    // A kubelet may not hear of a server for a moment, and that is no reason to hurry.
+    // A readiness probe can fail briefly. Only after the grace period does the restart count as a repair, which may
+    // bypass paused updates.
     let never = since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S);
     let why = match never {
         true => RestartReason::OutdatedAndUnready,
@@ -177,7 +181,7 @@ fn choose_unready<'a>(
     Some((next, why))
 }
 
-/// Chooses the pod to restart, of these, or says what has to come first.
+/// Picks the next pod to restart from `outdated`. The error describes what to wait for.
 pub(super) fn choose(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -193,7 +197,7 @@ pub(super) fn choose(
     let takes_no_part = |(id, voter): &&(u8, &ServerPod)| {
         voter.ready_since.is_none() && !present.contains(id) && !serves(voter)
     };
-    // Those first that will not come back as they are.
+    // Among the voters that are down, prefer a stuck one, which cannot recover without a restart.
     let absent = outdated
         .iter()
         .filter(takes_no_part)
@@ -204,10 +208,11 @@ pub(super) fn choose(
         let failed = updated.find(|(_, voter)| is_stuck(voter));
         let failed = failed.map(|(_, voter)| &voter.pod);
         if let Some(failed) = failed.or(observers.failed.as_ref()) {
-            // The wanted template may be what is wrong: it must not spread.
+            // An updated pod is failing, so the new template may be bad. Do not roll it out further.
             return Err(format!("waiting for {failed} to run with the new spec"));
         }
-        // Another one may be back by now, unseen: so not while a third is on its way.
+        // The candidate may have rejoined since it was observed. So unless it is stuck, do not restart it while another
+        // voter is starting.
         let others = &quorum.members.voters - &present;
         let way = on_its_way(ensemble, observed, &others, absent.0, now);
         if let Some(pod) = way.filter(|_| !is_stuck(absent.1)) {
@@ -232,7 +237,7 @@ pub(super) fn choose(
         return Err(why);
     }
     wait_for_all(ensemble, observed, quorum, now)?;
-    // Nothing depends on who has no vote; they still go one at a time.
+    // Restart the pods without a vote first. The quorum does not depend on them, but they still go one at a time.
     let members = &quorum.members.voters;
     let mut rest = outdated.iter().filter(|(id, _)| !members.contains(id));
     if let Some(voteless) = rest.next() {

@@ -1,4 +1,4 @@
-//! What the ensemble would survive, for people and for tools that drain nodes.
+//! Computes the `DisruptionSafe` and `ZoneFaultTolerant` conditions, for users and for tools that drain nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::conditions::Facts;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 
 impl Facts<'_> {
-    /// Whether one voter may leave now without a loss of the quorum.
+    /// Computes `DisruptionSafe`: whether one voter can stop now without losing the quorum.
     pub(super) fn disruption_safe(&self) -> Condition {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::DISRUPTION_SAFE, status, reason, message)
@@ -36,7 +36,7 @@ impl Facts<'_> {
         condition(ConditionStatus::False, "NoVoterMayLeave", message)
     }
 
-    /// Whether the voters of all zones but any one make a quorum.
+    /// Computes `ZoneFaultTolerant`: whether a quorum survives the loss of any single zone.
     pub(super) fn zone_fault_tolerant(&self) -> Condition {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::ZONE_FAULT_TOLERANT, status, reason, message)
@@ -77,9 +77,9 @@ impl Facts<'_> {
         }
     }
 
-    /// Says who shares a zone whose loss stops all writes, and how one of them gets into another one. That is left to
-    /// a person: the operator cannot know whether another zone has room, and a volume that belongs to a zone would
-    /// have to be deleted.
+    /// Builds the message for a zone whose loss would cost the quorum: its voters, and how to move one of them. The
+    /// move is left to the user, because the operator cannot know whether another zone has capacity, and a zonal volume
+    /// would have to be deleted.
     fn crowded(&self, zone: &str, inside: &BTreeSet<u8>) -> String {
         let pods: Vec<String> = inside.iter().map(|id| self.ensemble.pod_of(*id)).collect();
         let all = self.quorum.members.voters.len();
@@ -169,7 +169,7 @@ mod tests {
         let plan = plan(&ensemble, &observed, now());
         let mut conditions = plan.conditions.iter();
         let found = conditions.find(|v| v.kind == ZONE_FAULT_TOLERANT).unwrap();
-        // The leader stays where it is.
+        // The advice is to move the follower, not the leader.
         for words in [
             "zone-3 has demo-voter-1, demo-voter-2",
             "kubectl delete pod demo-voter-1 -n default",

@@ -1,5 +1,8 @@
-//! More voters or fewer: the members change one at a time, by a change that is conditional on the
-//! config that was seen. There is a pod before there is a member, and no member whose pod goes.
+//! Adds, removes and replaces voters, one reconfiguration at a time. Each reconfiguration is conditional on the
+//! observed config version.
+//!
+//! A pod is created before its server becomes a voter, and is deleted only after the server has been removed from the
+//! config.
 
 use std::collections::BTreeSet;
 
@@ -11,29 +14,29 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::History;
 
-/// Proposals that a server may be behind when it gets its vote.
+/// Maximum number of proposals by which a server may lag behind the leader when it becomes a voter.
 const LAG_MAX: u64 = 1000;
 
-/// How far the members are from those that are wanted.
+/// The progress of the membership towards the desired voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Scaling {
-    /// They are as wanted, and so are the pods.
+    /// The membership and the replica count match the spec.
     Done,
-    /// Voters are to come; `hold` says why none comes now.
+    /// Voters have to be added. `wait_reason` says why none can be added now.
     Up {
         missing: usize,
         hold: Option<String>,
     },
-    /// Voters get the votes of others; `hold` says why none does now.
+    /// Voters have to be replaced by other servers. `wait_reason` says why none can be replaced now.
     Replacing { number: usize, hold: Option<String> },
-    /// Voters, or pods of former voters, are to go; `hold` says why none goes now.
+    /// Voters, or the pods of former voters, have to be removed. `wait_reason` says why none can be removed now.
     Down {
         to_prune: usize,
         hold: Option<String>,
     },
 }
 
-/// Number of pods of voters, and what is to be done about the members.
+/// The replica count for the voters' StatefulSet, the scaling state, and the next reconfiguration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Scale {
     pub(super) voter_replicas: u8,
@@ -41,8 +44,8 @@ pub(super) struct Scale {
     pub(super) step: Option<Step>,
 }
 
-/// Decides. Nothing is concluded from servers that are missing or silent: what was wanted stays
-/// wanted, and pods go only when the leader's config has no place for them any more.
+/// Plans the replica count and the next reconfiguration. Missing or unreachable servers never reduce the desired size,
+/// and pods are removed only after the leader's config has dropped them.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -52,14 +55,15 @@ pub(super) fn plan(
 ) -> Scale {
     let founders = ensemble.formation.voters;
     let set = observed.voter_set.as_ref();
-    // Where it is made again, it is for the members and the pods that are there.
+    // If the StatefulSet has to be recreated, it must cover the existing pods, or the initial voters before the
+    // bootstrap.
     let mut there = observed.voters.iter().filter(|(_, pod)| !pod.terminating);
     let again = if ensemble.formation.complete {
         there.next_back().map_or(0, |(id, _)| *id)
     } else {
         founders
     };
-    // A pod for each member, whatever somebody did to the StatefulSet.
+    // Keep a pod for every voter, even if someone has scaled the StatefulSet down.
     let kept = set
         .map_or(again, |set| set.voter_replicas)
         .max(quorum.highest);
@@ -67,7 +71,7 @@ pub(super) fn plan(
     let wanted = replace::wanted(ensemble, lost);
     let to_prune: BTreeSet<u8> = members - &wanted;
     let missing: BTreeSet<u8> = &wanted - members;
-    // A pod for each voter, those too that others stand in for.
+    // The replica count must cover the spares as well as the unavailable voters that they substitute for.
     let voter_replicas = wanted.last().copied().unwrap_or(1).max(ensemble.replicas);
     if quorum.leader.is_none() {
         return without_leader(ensemble, kept, to_prune.len(), missing.len());
@@ -103,7 +107,7 @@ pub(super) fn plan(
     shrink(ensemble, observed, quorum, (kept, voter_replicas))
 }
 
-/// Nobody can change the members: everything stays as it is.
+/// Keeps the replica count and plans no step, because a reconfiguration needs a leader.
 fn without_leader(
     ensemble: &ValidatedEnsemble,
     kept: u8,
@@ -123,7 +127,8 @@ fn without_leader(
     }
 }
 
-/// The members are as wanted: pods beyond them may go.
+/// Lowers the replica count to drop the pods of former voters, once the membership matches the spec and the servers
+/// have the new config.
 fn shrink(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -159,7 +164,8 @@ fn split(chosen: Result<Step, String>) -> (Option<String>, Option<Step>) {
     }
 }
 
-/// Where a change of the members is asked for: at the leader.
+/// Returns the leader as the target of a reconfiguration. Fails if it is unreachable or another reconfiguration is in
+/// progress.
 fn via(observed: &Observed, quorum: &Quorum) -> Result<Place, String> {
     if quorum.changing {
         return Err("waiting for a reconfiguration in progress".to_owned());
@@ -177,8 +183,8 @@ fn via(observed: &Observed, quorum: &Quorum) -> Result<Place, String> {
     place.ok_or_else(|| "waiting until the operator can reach the leader".to_owned())
 }
 
-/// A voter may go when those that stay make a quorum of their own, and no other one is missing: the
-/// ensemble could lose fewer afterwards.
+/// Plans the removal of `victim`, if the remaining in-sync voters form a quorum of the new config. An in-sync voter is
+/// not removed while another voter is down, because that would reduce fault tolerance further.
 fn choose_removal(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -217,8 +223,8 @@ fn choose_removal(
     })
 }
 
-/// One gets the vote of another one in one change, so that there is no config in between that survives
-/// less: when it has what the others have, and nobody is away but those that are to go.
+/// Plans a single reconfiguration that swaps `joining` for a leaving voter, so that no intermediate config has less
+/// fault tolerance. `joining` must be in sync, and only leaving voters may be down.
 fn choose_replacement(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -247,7 +253,7 @@ fn choose_replacement(
     })
 }
 
-/// A voter may come when all others take part, and it has what they have.
+/// Plans the addition of voter `id`, once it and all current voters are in sync.
 fn choose_addition(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -271,7 +277,8 @@ fn choose_addition(
     })
 }
 
-/// Says what is still missing before a server without a vote has what the others have, and stays.
+/// Checks that the joining server `id` is stable, has a complete history, and lags by at most `LAG_MAX` proposals. The
+/// error describes what to wait for.
 fn wait_until_in_sync(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -290,9 +297,9 @@ fn wait_until_in_sync(
     Ok(())
 }
 
-/// Pods of former voters go when a quorum of the voters runs by the config without them, and
-/// everyone who follows the leader does: whoever of them starts again starts with that config.
-/// Others learn of it from the list that their pod is started with.
+/// Checks that the pods of former voters can be deleted: a quorum of voters and every serving server must have the new
+/// config, so that they would restart with it. The other servers get it from the member list that their pod starts
+/// with.
 fn wait_for_config(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

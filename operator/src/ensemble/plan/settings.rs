@@ -1,10 +1,9 @@
-//! Settings that servers take while they run: how far they are with them, and what becomes of servers that
-//! take none.
+//! Tracks the runtime settings, which servers apply without a restart.
 //!
-//! The ConfigMap is written, the kubelets bring it, and each server says which revision it has. Templates
-//! of pods keep the config hash of an earlier revision, so that nothing restarts, and so that a spec that is taken
-//! back is the template that the other pods are from; where a server says that it takes no settings, the config hash
-//! changes, and a rollout brings them.
+//! The operator writes the ConfigMap, the kubelets deliver it, and each server reports the revision that it has
+//! applied. Pod templates keep their earlier config hash, so that nothing restarts and a reverted spec yields the
+//! template that the other pods already have. If a server reports that it cannot apply settings at runtime, the config
+//! hash changes and a rolling restart applies them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,29 +20,29 @@ use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::BACKUP_ID;
 
-/// How long servers may take, s: a kubelet brings a changed ConfigMap within two minutes.
+/// Seconds that servers may take to apply changed settings. A kubelet delivers a changed ConfigMap within two minutes.
 const TAKEN_WITHIN_S: i64 = 300;
 
-/// How far the servers are with the settings that they take while they run.
+/// The servers' progress in applying the runtime settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Settings {
-    /// All that say which ones they have have those that are wanted.
+    /// Every server that reports a settings revision has the desired one.
     Taken,
-    /// These pods have others still, for too long where it is `late`.
+    /// The servers in `pods` still have another revision. `late` is true once `APPLY_DEADLINE_S` has passed.
     Waits { pods: Vec<String>, late: bool },
-    /// These pods do not take them, in words with the reason.
+    /// Servers have rejected the settings. Each entry is a message with the pod name and the error.
     Refused(Vec<String>),
 }
 
 impl Settings {
-    /// Whether servers that work would not start with what is in their file.
+    /// Whether a server has rejected the current settings, which means that a restarted server would fail to start.
     pub(super) fn are_refused(&self) -> bool {
         matches!(self, Self::Refused(_))
     }
 }
 
-/// The config hashes of all templates. One stays as it is while the servers from its template take settings while they
-/// run; that of an earlier operator only until something else changes its template.
+/// Chooses the config hash of each pod template. A hash is kept as long as the template's servers can apply settings at
+/// runtime. A hash from an older operator version is kept only until the template changes for another reason.
 pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
     let mut config_hashes = ConfigHashes::default();
     let mut keep =
@@ -78,7 +77,7 @@ pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -
     config_hashes
 }
 
-/// The config hash of a template that is there, if it may stay.
+/// Returns the StatefulSet's current config hash, if it can be kept.
 fn kept(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
@@ -94,14 +93,14 @@ fn kept(
         let same = template_fingerprint(ensemble, servers, &config_hashes);
         set.template_fingerprint.as_ref() == Some(&same)
     };
-    // Pods from an older template restart anyway, and read the file then.
+    // Ignore outdated pods: they will restart anyway, and read the config file then.
     let mut current = pods.values().filter(|p| p.revision == set.update_revision);
     let stays =
         current.all(takes_settings) && (!servers.is_earlier(ensemble, &config_hash) || is_same());
     stays.then_some(config_hash)
 }
 
-/// Whether a server takes settings while it runs, as far as it says anything.
+/// Whether the server can apply settings at runtime. An unreachable server is assumed to be able to.
 fn takes_settings(pod: &ServerPod) -> bool {
     let Some(report) = &pod.report else {
         return true;
@@ -113,15 +112,16 @@ fn takes_settings(pod: &ServerPod) -> bool {
     report.settings.as_ref().is_some_and(|s| !waits(s))
 }
 
-/// What a server says.
+/// The settings status that one server reports.
 struct Said<'a> {
     pod: &'a ServerPod,
     settings: &'a SettingsPage,
-    /// Whether its pod is from the template that is there.
+    /// Whether the server's pod has its StatefulSet's current revision.
     current: bool,
 }
 
-/// All pods, each with whether it is from the template that is there, as far as that is known.
+/// Iterates over the voter and observer pods, each with whether it has its StatefulSet's current revision (true if that
+/// is unknown).
 fn servers(observed: &Observed) -> impl Iterator<Item = (&ServerPod, bool)> {
     let voters = (observed.voter_set.as_ref(), &observed.voters);
     let observers = observed.observers.values();
@@ -135,7 +135,7 @@ fn servers(observed: &Observed) -> impl Iterator<Item = (&ServerPod, bool)> {
     })
 }
 
-/// Looks at what the servers say.
+/// Compares the settings revisions that the servers report with the desired revision.
 pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Settings {
     let said: Vec<Said<'_>> = servers(observed)
         .filter(|(pod, _)| !pod.terminating && takes_settings(pod))
@@ -152,10 +152,10 @@ pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Times
     }
     let wanted = settings_revision(ensemble);
     let others = || said.iter().filter(|said| said.settings.revision != wanted);
-    // A pod from an older template may lack what the settings name, such as a certificate: it restarts anyway,
-    // and if they are bad in truth, that is seen at the first one.
+    // Ignore rejections from outdated pods, which may lack a file that the settings refer to, such as a certificate.
+    // These pods restart anyway, and settings that are really invalid show up on the first restarted pod.
     let refused = others().filter(|said| said.current).filter_map(|said| {
-        // What an earlier file had wrong does not matter any more.
+        // Ignore a rejection of an earlier settings revision.
         let refusal = said.settings.refused.as_ref();
         let refusal = refusal.filter(|refusal| refusal.revision.as_ref() == Some(&wanted))?;
         Some(format!(
@@ -176,7 +176,7 @@ pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Times
     Settings::Waits { pods, late }
 }
 
-/// Since when nothing but this has been awaited.
+/// Returns the start time of the `ChangingSettings` operation, if that is the current operation.
 fn began(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
     let operation = ensemble.operation.as_ref();
     let operation = operation.filter(|o| o.kind == operation_type::CHANGING_SETTINGS);
@@ -186,7 +186,8 @@ fn began(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
 }
 
 impl Facts<'_> {
-    /// What the settings mean for a condition; `None` when they are as wanted, or do not matter to it.
+    /// Returns the condition of type `kind` as determined by pending or rejected settings; `None` if the settings do
+    /// not affect it.
     pub(super) fn settings(&self, kind: &'static str) -> Option<Condition> {
         let status = |holds: &str| match kind == holds {
             true => ConditionStatus::True,
@@ -223,7 +224,7 @@ impl Facts<'_> {
     }
 }
 
-/// The pods in words, the first of them at least.
+/// Joins pod names with commas, truncating a long list.
 fn list(pods: &[String]) -> String {
     shorten(pods.to_vec()).replace("; ", ", ")
 }

@@ -1,4 +1,4 @@
-//! The steps that a plan can have.
+//! The actions that the planner can choose, and their descriptions for conditions and events.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -7,130 +7,130 @@ use crate::ensemble::observe::ServerPod;
 use crate::members::{ConfigVersion, VoteAction};
 use crate::quantity::Size;
 
-/// A server that can be asked something.
+/// Identifies the server process that a step sends its request to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// Id of the server.
     pub server_id: u8,
-    /// Name of its pod.
+    /// Name of the server's pod.
     pub pod: String,
-    /// Address of the pod.
+    /// IP address of the pod.
     pub ip: IpAddr,
-    /// The instance id of the process that was seen.
+    /// Instance id of the observed server process. It changes when the server restarts.
     pub instance_id: String,
 }
 
-/// A step that cannot be taken back, or that could cost something at the wrong moment.
+/// An action that is irreversible or disruptive if mistimed. A reconcile executes at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Tell these empty servers that their ensemble begins now.
+    /// Bootstraps the ensemble by allowing its empty initial voters to vote.
     Form {
-        /// The founding voters.
+        /// The initial voters that have not been bootstrapped yet.
         servers: Vec<Place>,
-        /// Whether they begin with data that was restored for them.
+        /// Whether the servers start from a restored backup.
         restored: bool,
     },
-    /// Delete this very pod, so that it comes back from the new template.
+    /// Deletes a pod, so that its StatefulSet recreates it from the current template.
     Restart {
-        /// Id of the server.
+        /// Id of the server to restart.
         server_id: u8,
-        /// Name of the pod.
+        /// Name of the pod to delete.
         pod: String,
-        /// Uid of the pod; another one of that name stays.
+        /// UID of the pod, so that a newer pod with the same name is not deleted.
         uid: String,
-        /// Why, for the log, the event and the metric.
+        /// The reason for the restart, used in logs, events and metrics.
         why: RestartReason,
-        /// What is otherwise in the new spec, as far as it is known.
+        /// Descriptions of the spec changes that the restart applies, as far as they are known.
         changes: Vec<String>,
     },
-    /// Give a server a vote.
+    /// Adds a voter by a reconfiguration.
     AddVoter {
-        /// Where it is asked for.
+        /// The leader, which receives the reconfiguration request.
         via: Place,
-        /// The config that is changed, and no other.
+        /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
-        /// Id of the server.
+        /// Id of the server to add.
         server_id: u8,
-        /// Name of its pod.
+        /// Name of the joining server's pod.
         pod: String,
     },
-    /// Give a server the vote of another one, in one change.
+    /// Adds one voter and removes another in a single reconfiguration.
     ReplaceVoter {
-        /// Where it is asked for.
+        /// The leader, which receives the reconfiguration request.
         via: Place,
-        /// The config that is changed, and no other.
+        /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
-        /// Id of the server that gets the vote.
+        /// Id of the server that becomes a voter.
         joining: u8,
-        /// Id of the one that loses it.
+        /// Id of the voter to remove.
         leaving: u8,
-        /// Names of their pods.
+        /// Pod names of the joining and the leaving server, in this order.
         pods: [String; 2],
     },
-    /// Take a server out of the members.
+    /// Removes a voter by a reconfiguration.
     RemoveVoter {
-        /// Where it is asked for.
+        /// The leader, which receives the reconfiguration request.
         via: Place,
-        /// The config that is changed, and no other.
+        /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
-        /// Id of the server.
+        /// Id of the voter to remove.
         server_id: u8,
-        /// Name of its pod.
+        /// Name of the leaving voter's pod.
         pod: String,
     },
-    /// Ask for a larger volume.
+    /// Expands a volume by raising the storage request of its claim.
     GrowVolume {
-        /// Name of the claim.
+        /// Name of the PersistentVolumeClaim.
         claim: String,
-        /// Version of the claim; one that has changed stays.
+        /// The claim's `resourceVersion`, the precondition of the patch.
         version: String,
-        /// Name of the pod.
+        /// Name of the pod that uses the volume.
         pod: String,
-        /// The size.
+        /// The new size to request.
         size: Size,
     },
-    /// Delete the StatefulSet of the voters and leave its pods, so that it is made anew.
+    /// Deletes the voters' StatefulSet but orphans its pods, so that it can be recreated with larger claim templates.
     RecreateSet {
-        /// Its name.
+        /// Name of the StatefulSet.
         name: String,
-        /// Its uid; another one of that name stays.
+        /// UID of the StatefulSet, so that a newer one with the same name is not deleted.
         uid: String,
-        /// Its version; one that has changed stays.
+        /// The StatefulSet's `resourceVersion`, a precondition of the deletion.
         version: String,
     },
-    /// Have the StatefulSet of an ensemble that is migrated run these servers.
+    /// Scales the old StatefulSet of a migration so that it runs exactly the given servers.
     ScaleOldSet {
-        /// Its name.
+        /// Name of the old StatefulSet.
         name: String,
-        /// Its version; one that has changed stays.
+        /// The StatefulSet's `resourceVersion`, the precondition of the patch.
         version: String,
-        /// Ids of the servers, without gaps.
+        /// Ids of the old servers to run. The ids are contiguous.
         ids: BTreeSet<u8>,
     },
-    /// Have a new server take or give back the vote of an old one.
+    /// Tells a new server of a migration to take over or give back the vote of the old server with its id.
     MoveVote {
-        /// The new server.
+        /// The new server, which receives the request.
         server: Place,
-        /// What it is to do.
+        /// The requested change to the new server's vote.
         action: VoteAction,
-        /// Generation of the spec that asks for it.
+        /// The `metadata.generation` of the `ZkEnsemble`, which lets the server ignore a stale request.
         generation: i64,
-        /// Name of the old pod.
+        /// Name of the old server's pod.
         old_pod: String,
     },
-    /// Give all members the addresses of the new servers.
+    /// Finishes a migration by reconfiguring all members to the addresses of the new servers.
     FinishMigration {
-        /// Where it is asked for.
+        /// The leader, which receives the reconfiguration request.
         via: Place,
-        /// The config that is changed, and no other.
+        /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
-        /// Ids of the old observers.
+        /// Ids of the old ensemble's observers, which are removed from the config.
         leaving: Vec<u8>,
     },
 }
 
 impl Step {
-    /// The restart of this pod with the new spec.
+    /// Builds the step that restarts `pod`.
     pub(super) fn restart(server_id: u8, pod: &ServerPod, why: RestartReason) -> Self {
         Self::Restart {
             server_id,
@@ -141,7 +141,7 @@ impl Step {
         }
     }
 
-    /// The reason as a constant, for conditions, events and metrics.
+    /// Returns the step's CamelCase reason, for conditions, events and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Form { .. } => "Forming",
@@ -157,7 +157,7 @@ impl Step {
         }
     }
 
-    /// The pod that it is about; `None`: about several, or none.
+    /// Returns the name of the pod that the step affects; `None` if the step is not about a single pod.
     pub fn pod(&self) -> Option<&str> {
         match self {
             Self::Restart { pod, .. }
@@ -173,7 +173,7 @@ impl Step {
         }
     }
 
-    /// The same with another reason, if it is a restart.
+    /// Replaces the reason of a restart. Other steps are returned unchanged.
     pub(super) fn restarting_for(mut self, reason: RestartReason) -> Self {
         if let Self::Restart { why, .. } = &mut self {
             *why = reason;
@@ -181,7 +181,7 @@ impl Step {
         self
     }
 
-    /// A sentence for people.
+    /// Describes the step for condition messages, events and logs.
     pub fn text(&self) -> String {
         match self {
             Self::Form { servers, restored } => {
@@ -243,31 +243,31 @@ impl Step {
     }
 }
 
-/// Why a server is restarted.
+/// The reason for restarting a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestartReason {
-    /// It takes no part and its template is outdated.
+    /// The pod is outdated, and its server is down or not in sync with a leader.
     OutdatedAndAbsent,
-    /// It takes part and does not become ready, and its template is outdated.
+    /// The pod is outdated, and has stayed unready beyond the start grace period.
     OutdatedAndUnready,
-    /// It has no vote and its template is outdated.
+    /// The pod is outdated, and belongs to the voters' StatefulSet but has no vote.
     OutdatedWithoutVote,
-    /// It observes and its template is outdated.
+    /// The pod of an observer or of the backup server is outdated.
     OutdatedObserver,
-    /// It follows and its template is outdated.
+    /// The pod of a follower is outdated.
     OutdatedFollower,
-    /// It leads, it alone is left and its template is outdated.
+    /// The leader's pod is outdated, and no follower has to be restarted before it.
     OutdatedLeader,
-    /// The file system on its volume does not grow in use.
+    /// The file system on the server's expanded volume was not resized online, and needs a remount.
     VolumePending,
-    /// It runs by a config from before a recovery.
+    /// The server still uses a config from before a forced recovery.
     Recovering,
-    /// It still has access to the backup that the ensemble began with.
+    /// The pod still has access to the backup that the ensemble was restored from.
     Restored,
 }
 
 impl RestartReason {
-    /// A sentence for people.
+    /// Describes the restart of `pod` for condition messages, events and logs.
     fn text(self, pod: &str, changes: &[String]) -> String {
         match self {
             Self::VolumePending => {
@@ -291,7 +291,7 @@ impl RestartReason {
         }
     }
 
-    /// The reason as a constant, for conditions, events and metrics.
+    /// Returns the reason as a CamelCase string, for conditions, events and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::OutdatedAndAbsent => "OutdatedAndAbsent",

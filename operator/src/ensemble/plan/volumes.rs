@@ -1,8 +1,7 @@
-//! Volumes that grow: one voter at a time, while its server runs. When all have the size, the
-//! StatefulSet is made again without its pods noticing, for its template cannot be changed.
+//! Expands the voters' volumes online, one at a time. Afterwards the StatefulSet is recreated without restarting its
+//! pods, because its claim templates are immutable.
 //!
-//! Nothing is remembered between two looks: what the claims and the StatefulSet ask for tells how far
-//! it is.
+//! No state is kept between reconciles: the sizes in the claims and in the StatefulSet show the progress.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Retention, condition_type};
@@ -14,21 +13,22 @@ use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// How long a kubelet may take to grow a file system in use, before its pod is started again for it.
+/// Seconds that a kubelet may take to resize a mounted file system, before the pod is restarted to finish the resize.
 const ONLINE_GRACE_S: i64 = 300;
 
-/// How far the volumes are from the size that is wanted.
+/// The progress of the volumes towards the size in the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Growth {
-    /// They have it, and so will those to come.
+    /// All volumes and the StatefulSet's claim templates have the desired size.
     Done,
-    /// So many are smaller; `hold` says what is awaited.
+    /// `left` volumes are still too small; at 0, only the StatefulSet remains to be recreated. `wait_reason` says why
+    /// there is no step now.
     Going { left: usize, hold: Option<String> },
-    /// They cannot grow; why, and what to do about it.
+    /// A volume cannot be expanded. The message has the reason and the remedy.
     Refused(String),
 }
 
-/// What is to be done about the volumes.
+/// The state of the volume expansion, the claim settings for the StatefulSet, and the next step.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Volumes {
     pub(super) state: Growth,
@@ -36,7 +36,7 @@ pub(super) struct Volumes {
     pub(super) step: Option<Step>,
 }
 
-/// What else is under way.
+/// The state of the quorum and of the other operations, which a volume expansion may have to wait for.
 #[derive(Clone, Copy)]
 pub(super) struct Others<'a> {
     pub(super) quorum: &'a Quorum,
@@ -45,7 +45,7 @@ pub(super) struct Others<'a> {
     pub(super) scaling: &'a Scaling,
 }
 
-/// Looks at the volumes, and chooses what to do about one of them or about the StatefulSet.
+/// Plans the next step of a volume expansion: expanding a claim, restarting a pod, or recreating the StatefulSet.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -55,7 +55,7 @@ pub(super) fn plan(
     let set = observed.voter_set.as_ref();
     let (state, step) = match set {
         Some(set) => look(ensemble, observed, set, others, now),
-        // It is made with the size that is wanted.
+        // A missing StatefulSet will be created with the desired size.
         None => (Growth::Done, None),
     };
     Volumes {
@@ -65,11 +65,13 @@ pub(super) fn plan(
     }
 }
 
-/// What the StatefulSet says until it is made again: what cannot be changed stays.
+/// Returns the claim settings for the StatefulSet. The sizes are immutable, so they stay as they are until the
+/// StatefulSet is recreated.
 fn claims(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>, state: &Growth) -> Claims {
     let mut claims = Claims::of_set(ensemble, set);
     if matches!(state, Growth::Going { left: 0, .. }) {
-        // It is about to be deleted, and the garbage collector must find no volume to go with it.
+        // The StatefulSet is about to be deleted. Retain the claims, so that the garbage collector does not delete them
+        // with it.
         claims.when_deleted = Retention::Retain;
     }
     claims
@@ -82,7 +84,7 @@ fn look(
     others: Others<'_>,
     now: Timestamp,
 ) -> (Growth, Option<Step>) {
-    // A former voter's volume may grow when it is used again.
+    // Skip the volumes of former voters. They are expanded when they are used again.
     let used = observed.all_volumes(ensemble);
     let (growing, mut small): (Vec<_>, Vec<_>) = used
         .filter(|(id, ..)| *id <= set.voter_replicas)
@@ -109,7 +111,7 @@ fn look(
         let bound = small
             .iter()
             .filter(|(_, volume, _)| volume.capacity.is_some());
-        // One that is away has nothing to lose, and may be away since its volume is full.
+        // Expand the volume of a voter that is down first: that risks nothing, and a full volume may be why it is down.
         let present = |id: &u8| others.quorum.participants.contains(id);
         let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
             return going(Err("waiting for volumes to be provisioned".to_owned()));
@@ -132,13 +134,13 @@ fn look(
     }
 }
 
-/// Whether a volume is on its way to the size that it asks for.
+/// Whether an expansion is in progress: the volume's capacity is below its claim's request.
 fn grows(volume: &ServerVolume) -> bool {
     let capacity = volume.capacity.as_ref();
     capacity.is_some_and(|capacity| *capacity < volume.requested)
 }
 
-/// Why a volume cannot grow, and what to do about it.
+/// If the volume cannot be expanded, returns the reason and the remedy.
 fn refusal(pod: &str, volume: &ServerVolume) -> Option<String> {
     let (claim, size) = (&volume.claim, &volume.requested);
     let stays = format!("volume {claim} of {pod} stays at {size}");
@@ -160,8 +162,8 @@ fn refusal(pod: &str, volume: &ServerVolume) -> Option<String> {
     }
 }
 
-/// What is awaited of a volume that is on its way. Where only its file system is left and the kubelet
-/// does not grow it in use, its pod is started again, once, as in any restart.
+/// Handles a volume whose expansion is in progress; the error describes what to wait for. If the kubelet does not
+/// resize the file system online, the pod is restarted once, under the usual rollout rules.
 fn wait_for_volume(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -198,8 +200,8 @@ fn wait_for_volume(
     }
 }
 
-/// Makes the StatefulSet again when all voters are there and nothing else is under way. Pods find
-/// their new one by their labels, and their revision is that of their template, which stays the same.
+/// Plans the recreation of the StatefulSet, once all voters are stable and no other operation is in progress. The new
+/// StatefulSet adopts the pods by their labels, and they need no restart because the pod template is unchanged.
 fn recreate(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -235,7 +237,8 @@ fn recreate(
 }
 
 impl Facts<'_> {
-    /// What the volumes mean for a condition; `None` when they are as wanted, or do not matter to it.
+    /// Returns the condition of type `kind` as determined by a volume expansion; `None` if the volumes do not affect
+    /// it.
     pub(super) fn volumes(&self, kind: &'static str) -> Option<Condition> {
         let size = match (&self.ensemble.storage.size, &self.ensemble.log_storage) {
             (data, None) => data.to_string(),

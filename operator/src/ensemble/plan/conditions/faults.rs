@@ -1,4 +1,4 @@
-//! What is wrong with pods, in words, and what a person can do about it.
+//! Builds the parts of condition messages that describe unhealthy pods and how the user can fix them.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{MemberState, condition_type};
@@ -9,10 +9,12 @@ use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Fault, ServerPod};
 use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};
 
-/// How long a pod may be without a node before it is called a fault, s: its volume may be on its way.
+/// Seconds that a pod may stay unscheduled before that is reported as a fault. Its volume may still be being
+/// provisioned.
 const PLACE_GRACE_S: i64 = 10;
 
-/// What there is to say of a server that does not serve, or whose pod is not ready for too long.
+/// Describes a server that does not serve, has a fault, or has been unready for too long. Returns `None` for a healthy
+/// server.
 fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
     let is_wrong = |server: &ServerPod| server.fault.is_some() || is_unready(server, now);
     let what = match member_state(server) {
@@ -36,13 +38,14 @@ fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String
     })
 }
 
-/// Whether the kubelet has not called it ready for longer than a start takes.
+/// Whether the pod has been unready for longer than `START_GRACE_S`.
 pub(super) fn is_unready(server: &ServerPod, now: Timestamp) -> bool {
     let since = server.unready_since;
     since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
 }
 
-/// The ensemble whose volume a server has, if that is why it does not start: by its last words.
+/// If the server refuses to start because its volume belongs to another ensemble, extracts that ensemble's id from the
+/// termination message.
 fn volume_of(server: &ServerPod) -> Option<&str> {
     let (_, rest) = server
         .trouble
@@ -54,8 +57,8 @@ fn volume_of(server: &ServerPod) -> Option<&str> {
 }
 
 impl Facts<'_> {
-    /// Names every voter, and every pod that is to be one, was one or observes, that does not serve, with
-    /// what is known about it and what to do.
+    /// Describes every unhealthy voter (including joining and removed ones) and observer, followed by the remedy for
+    /// the first fault.
     pub(super) fn missing_text(&self) -> String {
         let mut ids = self.quorum.members.voters.clone();
         ids.extend(self.observed.voters.keys());
@@ -83,7 +86,7 @@ impl Facts<'_> {
         }
     }
 
-    /// A text, with what is wrong with pods if anything is.
+    /// Returns `text`, followed by a description of the unhealthy pods if any pod has a fault.
     pub(super) fn with_faults(&self, text: &str) -> String {
         match self.faulty() {
             Some(_) => format!("{text}; {}", self.missing_text()),
@@ -91,7 +94,7 @@ impl Facts<'_> {
         }
     }
 
-    /// The first server that does not come to run before a person does something.
+    /// Finds the first server with a fault that needs user action.
     fn faulty(&self) -> Option<(&ServerPod, Fault)> {
         let servers = self.observed.servers();
         let mut faulty = servers.filter_map(|(_, server)| Some((server, server.fault?)));
@@ -101,7 +104,7 @@ impl Facts<'_> {
         })
     }
 
-    /// What the first of them means for Degraded.
+    /// Returns the `Degraded` condition for the first server that has a fault, if any.
     pub(super) fn fault(&self) -> Option<Condition> {
         let (_, fault) = self.faulty()?;
         let reason = match fault {
@@ -120,7 +123,7 @@ impl Facts<'_> {
         ))
     }
 
-    /// What to do about it.
+    /// Returns advice for the user on how to fix `fault`.
     fn remedy(&self, server: &ServerPod, fault: Fault) -> String {
         let (pod, namespace) = (&server.pod, &self.ensemble.namespace);
         let votes = self.observed.voters.values().any(|voter| voter.pod == *pod);

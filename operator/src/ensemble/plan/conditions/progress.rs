@@ -1,4 +1,4 @@
-//! What is being done, and what is awaited.
+//! Computes the `Progressing` condition and `status.operation`.
 
 use quorate_crd::{Operation, condition_type, operation_type};
 
@@ -66,7 +66,7 @@ impl Facts<'_> {
         )
     }
 
-    /// What is being done about the pods of voters.
+    /// Returns the `Progressing` condition while the voter pods are being created or updated.
     fn pods_progressing(
         &self,
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
@@ -91,7 +91,8 @@ impl Facts<'_> {
         }
     }
 
-    /// The reason of a rollout that is not at its end, and what it waits for.
+    /// Returns the reason and the message of a waiting rollout. A hold on all restarts takes precedence over the
+    /// rollout's own `hold`.
     fn held_by<'a>(&'a self, hold: Option<&'a str>) -> (&'static str, &'a str) {
         match self.hold {
             Some((reason, why)) => (*reason, why.as_str()),
@@ -99,7 +100,7 @@ impl Facts<'_> {
         }
     }
 
-    /// What is being done about the members.
+    /// Returns the `Progressing` condition while voters are being added, replaced or removed.
     fn members_progressing(
         &self,
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
@@ -124,7 +125,7 @@ impl Facts<'_> {
         }
     }
 
-    /// What is being done about the observers.
+    /// Returns the `Progressing` condition while the observers do not match the spec.
     fn observers_progressing(
         &self,
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
@@ -156,13 +157,14 @@ impl Facts<'_> {
         })
     }
 
-    /// Whether settings are awaited, and no restart that brings them.
+    /// Whether servers have yet to apply changed runtime settings, and no update of the observers' StatefulSets is
+    /// pending.
     fn changes_settings(&self) -> bool {
         let waits = matches!(self.settings, Settings::Waits { .. });
         waits && !self.observers.objects_pending
     }
 
-    /// What is being done, for the status, which knows since when.
+    /// Returns the operation in progress. `started_at` is left empty, and is filled in when the status is built.
     pub(in crate::ensemble::plan) fn operation(&self, step: Option<&Step>) -> Option<Operation> {
         let condition = self.progressing(step);
         let kind = match (self.forming, self.rollout, self.scaling) {

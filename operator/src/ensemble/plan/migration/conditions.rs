@@ -1,4 +1,4 @@
-//! The conditions of an ensemble while it is migrated.
+//! Computes the status conditions while a migration is in progress.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{
@@ -13,7 +13,7 @@ use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::{START_GRACE_S, conditions, seconds_since, serves};
 use crate::ensemble::validate::migration::MigrationSpec;
 
-/// All conditions, and the operation.
+/// Returns the status conditions and the current operation of a migrating ensemble.
 pub(super) fn of(
     voters: &Voters<'_>,
     record: &MigrationStatus,
@@ -21,7 +21,8 @@ pub(super) fn of(
     now: Timestamp,
 ) -> (Vec<Condition>, Option<Operation>) {
     let progressing = progressing(voters, record, next);
-    // As in a bootstrap, the new servers have no quorum of their own, and alerts must not count them as if they had.
+    // Report the operation `Forming` until all votes have moved. As in a bootstrap, the new servers have no quorum of
+    // their own, and alerts must not expect one.
     let operation = (record.state != MigrationState::Switched).then(|| Operation {
         kind: operation_type::FORMING.to_owned(),
         step: progressing.message.clone(),
@@ -48,7 +49,8 @@ pub(super) fn of(
     (always.into_iter().chain(certificates).collect(), operation)
 }
 
-/// After the finish: overrides `Ready` and `Degraded` if old servers are back, and returns whether they are.
+/// After a finished migration, overrides `Degraded` if the old StatefulSet was scaled up again, and also `Ready` if old
+/// pods exist. Returns whether it changed a condition.
 pub(super) fn report_old_servers(
     spec: &MigrationSpec,
     observed: &Observed,
@@ -93,7 +95,7 @@ pub(super) fn report_old_servers(
     true
 }
 
-/// What is wrong with the new servers.
+/// Lists the problems of the new servers.
 fn troubles(voters: &Voters<'_>) -> Vec<String> {
     let ids = voters.ids.iter();
     ids.filter_map(|id| voters.trouble_of_new(*id)).collect()

@@ -1,4 +1,4 @@
-//! What the old servers or their TLS clients would refuse in a new server.
+//! Finds TLS mismatches that would make the old servers or their TLS clients fail to connect to a new server.
 
 use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
@@ -7,7 +7,7 @@ use crate::ensemble::observe::{Observed, OldService};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 
-/// Each with its remedy.
+/// Lists the TLS problems that block the migration, each with its remedy.
 pub(super) fn obstacles(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
@@ -19,7 +19,7 @@ pub(super) fn obstacles(
             spec.client_port
         )];
     }
-    // Without a certificate, the condition CertificatesValid says what to do.
+    // A missing or unusable certificate is reported by the `CertificatesValid` condition instead.
     let Some(Seen::Usable(leaf)) = observed.certificates.as_ref().map(|seen| &seen.leaf) else {
         return Vec::new();
     };
@@ -47,7 +47,7 @@ pub(super) fn obstacles(
     obstacles
 }
 
-/// Whether clients with TLS come through this Service.
+/// Whether the Service exposes a port that accepts TLS clients.
 fn leads_to_tls(service: &OldService, spec: &MigrationSpec) -> bool {
     let mut ports = service.ports.iter().filter_map(|port| port.port);
     ports.any(|port| port == 2281 || (port == 2181 && spec.has_unified_port()))

@@ -1,4 +1,5 @@
-//! Who has the vote of each id, and what keeps a vote from moving.
+//! Tracks whether the old or the new server holds the vote of each id in a migration, and what blocks a vote from
+//! moving.
 
 use std::collections::BTreeSet;
 
@@ -15,18 +16,19 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
 
-/// The old and the new servers.
+/// The state of the old and the new servers of a migration, paired by server id.
 pub(super) struct Voters<'a> {
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) spec: &'a MigrationSpec,
     pub(super) observed: &'a Observed,
-    /// All ids.
+    /// The ids of all voters.
     pub(super) ids: BTreeSet<u8>,
-    /// Those for which the new server may vote.
+    /// The ids whose vote is assigned to the new server.
     pub(super) moved: BTreeSet<u8>,
-    /// The one whose old server is to start, until its StatefulSet says so.
+    /// During a rollback, the id whose old server should start again. Cleared once the old StatefulSet includes that
+    /// id.
     pub(super) returning: Option<u8>,
-    /// Whether the last reconfiguration may have been asked for.
+    /// Whether the final reconfiguration may already have been requested.
     pub(super) is_finishing: bool,
 }
 
@@ -46,7 +48,8 @@ impl<'a> Voters<'a> {
             returning: None,
             is_finishing: record.state == MigrationState::Finishing,
         };
-        // An ensemble that was deleted and created again has no record, and its volumes have the votes.
+        // Also count the ids whose new server reports a vote: a recreated `ZkEnsemble` has lost its status, but its
+        // volumes still hold the votes.
         let has_moved = |id: &u8| record.moved.contains(id) || voters.new_votes(*id);
         let moved: BTreeSet<u8> = voters.ids.iter().copied().filter(has_moved).collect();
         let is_open = |id: &u8| !moved.contains(id) && !voters.old_ids().contains(id);
@@ -55,7 +58,7 @@ impl<'a> Voters<'a> {
         voters
     }
 
-    /// How far the migration is to go.
+    /// Returns the target stage: the one in the spec, or `Finish` once finishing has begun.
     pub(super) fn stage(&self) -> MigrationStage {
         match self.is_finishing {
             true => MigrationStage::Finish,
@@ -75,24 +78,26 @@ impl<'a> Voters<'a> {
         self.new_report(id).is_some_and(|new| new.votes)
     }
 
-    /// Whether the new server has made it safe for the old one to start, and takes no vote by an earlier spec.
+    /// Whether the new server has made it safe to start the old server, for the current spec generation. The new server
+    /// then ignores vote requests of earlier generations.
     pub(super) fn is_released(&self, id: u8) -> bool {
         let released = self.new_report(id).and_then(|new| new.released);
         released.is_some() && released == self.ensemble.generation
     }
 
-    /// The ids that the old StatefulSet is to run.
+    /// Returns the server ids that the old StatefulSet's spec asks for.
     pub(super) fn old_ids(&self) -> BTreeSet<u8> {
         let set = self.observed.old.set.as_ref();
         set.map(|set| set.ids.clone()).unwrap_or_default()
     }
 
-    /// Whether the old server runs, or may be started at any moment.
+    /// Whether the old server `id` has a pod, or its StatefulSet may create one at any moment.
     pub(super) fn old_runs(&self, id: u8) -> bool {
         self.observed.old.pods.contains_key(&id) || self.old_ids().contains(&id)
     }
 
-    /// Whether the StatefulSet can run this old server without running one of another moved id.
+    /// Whether the old StatefulSet can be extended to run server `id` without also starting the old server of another
+    /// moved id. Its ordinals must stay contiguous.
     pub(super) fn may_return(&self, id: u8) -> bool {
         let set = self.observed.old.set.as_ref().filter(|set| set.is_given);
         set.is_some_and(|set| {
@@ -101,20 +106,20 @@ impl<'a> Voters<'a> {
         })
     }
 
-    /// The id of the leader, old or new.
+    /// Returns the id of the leader, which may be an old or a new server.
     pub(super) fn leader(&self) -> Option<u8> {
         let mut ids = self.ids.iter().copied();
         let old = ids.find(|id| self.old_report(*id).is_some_and(OldReport::leads));
         followed(self.observed).or(old)
     }
 
-    /// A moved id whose new server answers and does not vote.
+    /// Finds a moved id whose new server is reachable but does not vote.
     pub(super) fn without_voter(&self) -> Option<u8> {
         let mut moved = self.moved.iter().copied();
         moved.find(|id| self.new_report(*id).is_some_and(|new| !new.votes))
     }
 
-    /// Why a new server cannot be counted on.
+    /// Returns why the new server `id` is not fit to vote; `None` if it is.
     pub(super) fn trouble_of_new(&self, id: u8) -> Option<String> {
         let pod = self.ensemble.pod_of(id);
         let Some(report) = self.new_report(id) else {
@@ -136,7 +141,7 @@ impl<'a> Voters<'a> {
         Some(format!("{pod} cannot vote: {problem}{remedy}"))
     }
 
-    /// Why an id has no voter that is in sync.
+    /// Returns why `id` has no in-sync voter, old or new; `None` if it has one.
     fn trouble_of_voter(&self, id: u8) -> Option<String> {
         if self.moved.contains(&id) {
             let waits = || format!("{} does not vote yet", self.ensemble.pod_of(id));
@@ -156,13 +161,13 @@ impl<'a> Voters<'a> {
         })
     }
 
-    /// The voters that are missing, in words.
+    /// Describes each id that has no in-sync voter.
     pub(super) fn absent(&self) -> Vec<String> {
         let ids = self.ids.iter();
         ids.filter_map(|id| self.trouble_of_voter(*id)).collect()
     }
 
-    /// What only a person can put out of the way.
+    /// Lists the migration blockers that need user action.
     pub(super) fn obstacles(&self) -> Vec<String> {
         let (name, namespace) = (&self.spec.set, &self.ensemble.namespace);
         let Some(set) = &self.observed.old.set else {
@@ -197,7 +202,8 @@ impl<'a> Voters<'a> {
                  persistentVolumeClaimRetentionPolicy.whenScaled to Retain"
             ));
         }
-        // Later they would leave the votes half moved, or close the way back.
+        // Check TLS only before the first vote moves. A later TLS blocker would strand the migration halfway, or
+        // prevent a rollback.
         if self.moved.is_empty() {
             obstacles.extend(tls::obstacles(self.ensemble, self.spec, self.observed));
         }
@@ -211,7 +217,8 @@ impl<'a> Voters<'a> {
         obstacles
     }
 
-    /// The blocker if old servers could start again after their votes have moved.
+    /// Returns a blocker message if no admission policy is known to keep the old servers from restarting after their
+    /// votes have moved.
     pub(super) fn unfenced(&self) -> Option<String> {
         let gap = self.observed.old.fence_gap.as_ref()?;
         let blocker = Blocker {
@@ -223,7 +230,8 @@ impl<'a> Voters<'a> {
         Some(blocker.to_string())
     }
 
-    /// The findings that block the switch, and never the way back.
+    /// Lists the preflight findings and fencing gaps that the user has not accepted. They block the switch to the new
+    /// servers, but not a rollback.
     pub(super) fn risks(&self) -> Vec<String> {
         let is_accepted = |risk: Risk| self.spec.accepted.contains(&risk);
         let findings = self.observed.old.findings.iter();
@@ -233,7 +241,8 @@ impl<'a> Voters<'a> {
             .collect()
     }
 
-    /// The first new server that is in sync and must not vote, for example because the old members have changed.
+    /// Describes the first new server that is in sync but must not vote, for example because the old ensemble's
+    /// membership has changed.
     pub(super) fn unfit(&self) -> Option<String> {
         let is_unfit = |id: &&u8| {
             let serves = report_of(self.observed, **id).is_some_and(|report| report.serving);
@@ -245,17 +254,20 @@ impl<'a> Voters<'a> {
         self.trouble_of_new(*self.ids.iter().find(is_unfit)?)
     }
 
-    /// Everything that keeps an old server from being stopped.
+    /// Lists everything that prevents stopping the next old server.
     pub(super) fn blockers(&self) -> Vec<String> {
         let waiting = self.ids.difference(&self.moved);
         let waiting = waiting.filter_map(|id| self.trouble_of_new(*id)).collect();
         [self.obstacles(), self.risks(), self.absent(), waiting].concat()
     }
 
-    /// The step that has the old StatefulSet run the servers that have their votes, and no others.
+    /// Returns the step that scales the old StatefulSet to the old servers that should run; `None` if it already
+    /// matches or the operator may not scale it.
     pub(super) fn scale(&self) -> Option<Step> {
         let set = self.observed.old.set.as_ref().filter(|set| set.is_given)?;
-        // An old server is the voter until its new one is. If that one is silent, either may be.
+        // Stop the old server of a moved id at once if the new server votes. Otherwise stop it only if all other voters
+        // are healthy, and not during a rollback in which the new server is known not to vote. An unreachable new
+        // server may be voting.
         let must_stop = |id: &u8| {
             let mut others = self.ids.iter().filter(|other| *other != id);
             let is_spare = others.all(|other| self.trouble_of_voter(*other).is_none());
@@ -269,7 +281,7 @@ impl<'a> Voters<'a> {
             .filter(|id| !must_stop(id))
             .collect();
         wanted.extend(self.returning);
-        // The ordinals of a StatefulSet have no gaps.
+        // Keep only the first contiguous run of ids, because the ordinals of a StatefulSet cannot have gaps.
         let run = wanted.first().copied().unwrap_or(1)..=u8::MAX;
         let ids: BTreeSet<u8> = run.take_while(|id| wanted.contains(id)).collect();
         (ids != set.ids).then(|| Step::ScaleOldSet {
@@ -279,7 +291,7 @@ impl<'a> Voters<'a> {
         })
     }
 
-    /// Where a new server is asked, and what it said.
+    /// Returns the address and the status report of the new server `id`. Fails if the server did not answer.
     pub(super) fn place(&self, id: u8) -> Result<(Place, &'a MemberReport), String> {
         let pod = self.ensemble.pod_of(id);
         let found = self.observed.voters.get(&id);
@@ -294,7 +306,7 @@ impl<'a> Voters<'a> {
         Ok((place, report))
     }
 
-    /// The step that asks a new server.
+    /// Returns the step that sends `action` to the new server `id`, or waits until that server is in sync.
     pub(super) fn ask(&self, id: u8, action: VoteAction) -> Next {
         let (server, report) = self.place(id)?;
         if !report.serving {
@@ -331,7 +343,7 @@ impl<'a> Voters<'a> {
         }
     }
 
-    /// What is put on record before the step is taken.
+    /// Builds the migration status, which is saved before the step is executed.
     pub(super) fn record(&self) -> MigrationStatus {
         let old = &self.observed.old;
         let server = |id: &u8| OldServer {

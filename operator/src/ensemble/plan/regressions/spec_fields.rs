@@ -1,8 +1,8 @@
-//! Every field of the spec has an effect.
+//! Tests that every field of the `ZkEnsemble` spec has an effect.
 
 use super::*;
 
-/// One change of each field.
+/// Mutations of the spec, each of which must change the generated objects.
 const CHANGES: [fn(&mut ZkEnsembleSpec); 49] = [
     |spec| spec.image = Some("other".to_owned()),
     |spec| spec.voters.replicas = 5,
@@ -124,25 +124,25 @@ const CHANGES: [fn(&mut ZkEnsembleSpec); 49] = [
     },
 ];
 
-/// One listener, changed.
+/// Sets the spec's listeners to a single listener, modified by `change`.
 fn listened(spec: &mut ZkEnsembleSpec, change: impl FnOnce(&mut Listener)) {
     let mut one = listener();
     change(&mut one);
     spec.listeners = vec![one];
 }
 
-/// The backup, to be changed.
+/// Returns the backup section of `spec`, inserting a default if it is missing.
 fn backed_up(spec: &mut ZkEnsembleSpec) -> &mut Backup {
     spec.backup.get_or_insert_with(backup)
 }
 
-/// A volume with backups.
+/// Builds a backup destination at `path` on a PersistentVolumeClaim.
 fn volume(path: &str) -> Option<BackupVolume> {
     let (claim_name, path) = ("backups".to_owned(), path.to_owned());
     Some(BackupVolume { claim_name, path })
 }
 
-/// The policy, to be changed.
+/// Returns the network policy section of `spec`, inserting an enabled policy if it is missing.
 fn access(spec: &mut ZkEnsembleSpec) -> &mut NetworkAccess {
     spec.network_policy.get_or_insert(NetworkAccess {
         enabled: true,
@@ -151,7 +151,7 @@ fn access(spec: &mut ZkEnsembleSpec) -> &mut NetworkAccess {
     })
 }
 
-/// The observers, to be changed: one, in the first of two zones.
+/// Returns the observers section of `spec`. The default has two zones and one observer, in the first zone.
 fn observers(spec: &mut ZkEnsembleSpec) -> &mut Observers {
     let zone = |name: &str| ObserverZone {
         name: name.to_owned(),
@@ -166,12 +166,12 @@ fn observers(spec: &mut ZkEnsembleSpec) -> &mut Observers {
     })
 }
 
-/// The zone without one.
+/// Returns the last observer zone, which has no observer by default.
 fn zone(spec: &mut ZkEnsembleSpec) -> &mut ObserverZone {
     observers(spec).zones.last_mut().unwrap()
 }
 
-/// As the test below, for the voters.
+/// Destructures `Voters` exhaustively, so that a new field does not compile until this test covers it.
 fn name_fields_of_voters() {
     let Voters {
         replicas: _,
@@ -179,7 +179,7 @@ fn name_fields_of_voters() {
             Storage {
                 size: _,
                 storage_class_name: _,
-                // They are patched into the claims: see the cluster check of platforms.
+                // Labels and annotations are patched onto the claims; `e2e/src/kube/checks/platforms.rs` tests that.
                 labels: _,
                 annotations: _,
             },
@@ -191,7 +191,8 @@ fn name_fields_of_voters() {
     } = ensemble(3).spec.voters;
 }
 
-/// As the test below, for the parts of the spec about how clients and servers connect.
+/// Destructures the TLS, backup and listener specs exhaustively, so that a new field does not compile until this test
+/// covers it.
 fn name_fields_of_connections() {
     let Tls {
         client: ClientTls { mode: _ },
@@ -214,7 +215,7 @@ fn name_fields_of_connections() {
         keep_for: _,
         snapshot_every: _,
     } = backup();
-    // The names of hosts are in the certificate: see its tests.
+    // `host_names` affects only the certificate, and is covered by the certificate tests.
     let Listener {
         name: _,
         kind: _,
@@ -226,8 +227,8 @@ fn name_fields_of_connections() {
     } = listener();
 }
 
-/// pravega/zookeeper-operator 517, 540: fields that nothing came of. Each field of the spec is named
-/// here, so that a new one does not compile without a word about what it does.
+/// pravega/zookeeper-operator#517, #540: some spec fields were silently ignored. This test destructures the spec
+/// exhaustively, so that a new field does not compile until its effect is tested.
 #[test]
 fn every_field_of_the_spec_has_an_effect() {
     let mut object = ensemble(3);
@@ -241,14 +242,14 @@ fn every_field_of_the_spec_has_an_effect() {
         auth: _,
         observers: Some(of_observers),
         tls: _,
-        // See the tests in build/containers.rs.
+        // `client_service` is covered by the tests in `build/containers.rs`.
         client_service: _,
         listeners: _,
         volumes: _,
         backup: _,
-        // It changes how an ensemble begins: see the tests in build/backup.rs.
+        // `bootstrap` is covered by the tests of `build/backup.rs`.
         bootstrap: _,
-        // See the tests in plan/migration.rs.
+        // `migration` is covered by the tests of `plan/migration.rs`.
         migration: _,
         updates: _,
         network_policy: None,
@@ -311,7 +312,7 @@ fn fields_that_change_no_object_have_an_effect_too() {
     let paused = validate(&paused, &defaults()).unwrap().unwrap();
     let outdated = healthy(&paused, 2).outdated(&[1]);
     assert_eq!(plan(&paused, &outdated, now()).step, None);
-    // This one makes another pod when a voter is away.
+    // `replaceUnavailableAfter` adds a spare pod when a voter has been down for too long.
     let mut replacing = valid(3);
     let away = healthy(&replacing, 2).starting(1, 100);
     assert_eq!(plan(&replacing, &away, now()).voter_replicas, 3);
