@@ -1,4 +1,4 @@
-//! The side that is connected to: proves who connects by a ticket that only the KDC can have made.
+//! The GSSAPI acceptor (server side): authenticates a client by a service ticket that only the KDC can have issued.
 
 use std::time::Duration;
 
@@ -19,51 +19,54 @@ use crate::principal::Principal;
 use crate::replay::Replays;
 use crate::{CLOCK_SKEW, TOKEN_LEN_MAX};
 
-/// The kind of checksum that holds what GSSAPI is asked for (RFC 4121, section 4.1.1).
+/// The checksum type of an authenticator whose checksum field carries the GSSAPI flags (RFC 4121, section 4.1.1).
 pub(crate) const GSS_CHECKSUM: i32 = 0x8003;
 
-/// The other side wants proof, too.
+/// `GSS_C_MUTUAL_FLAG`: the initiator requests mutual authentication.
 pub(crate) const WANTS_PROOF: u32 = 2;
 
-/// No protection layer, and so no room for messages under one.
+/// The SASL negotiation message for "no security layer", with a maximum buffer size of 0 (RFC 4752).
 pub(crate) const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 
-/// Keys that are tried on a ticket at most.
+/// Maximum number of keytab keys that are tried when decrypting a ticket.
 const KEYS_MAX: usize = 8;
 
-/// Who accepts, and with what.
+/// The identity, keys and replay cache of a service that accepts Kerberos logins.
 #[derive(Debug, Clone, Copy)]
 pub struct Service<'a> {
-    /// Whose keys open tickets.
+    /// The service principal whose keys decrypt tickets.
     pub principal: &'a Principal,
-    /// Where they are.
+    /// The keytab that holds the keys of the service principal.
     pub keytab: &'a Keytab,
-    /// Logins that were there.
+    /// Recently accepted authenticators, for detecting replay attacks.
     pub replays: &'a Replays,
 }
 
-/// What the other side gets.
+/// The acceptor's result after processing a token from the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The exchange goes on with this.
+    /// The handshake continues: send this token to the client.
     Token(Vec<u8>),
-    /// It is complete; there is nothing to say.
+    /// The handshake is complete and the client is authenticated as this principal. No token is sent.
     Proven(Principal),
 }
 
-/// A login whose ticket is good.
+/// The acceptor's state in a handshake whose ticket and authenticator have been verified.
 #[derive(Debug)]
 pub struct Accepted {
     client: Principal,
     context: Context,
-    /// Whether the protection layers were named; without that no name is proven.
+    /// Whether the SASL security layer offer was sent. Authentication completes only with the client's reply to the
+    /// offer.
     offered: bool,
 }
 
-/// Takes the first token, at a time since 1970; the random bytes must never have been used before.
+/// Verifies a client's first token (AP-REQ), and returns the handshake state and the token to send back.
+///
+/// `now` is the time since the Unix epoch. `random` must be fresh random bytes.
 ///
 /// # Errors
-/// The other side has not proven a name.
+/// Fails if the token is malformed or replayed, or if its ticket or authenticator is not valid.
 pub fn accept(
     token: &[u8],
     service: Service,
@@ -106,7 +109,7 @@ pub fn accept(
             side: Side::Acceptor,
             key,
             by_subkey: false,
-            // The other side's number is as good as one of our own. Some write it with a sign.
+            // Reuse the initiator's sequence number as the acceptor's. Some implementations encode it as signed.
             sequence: unsigned(shown.sequence).into(),
         },
         offered: false,
@@ -125,10 +128,10 @@ impl Accepted {
         self.context.wrap(&NO_LAYER)
     }
 
-    /// Takes a further token.
+    /// Processes a client token that follows the AP-REQ, to negotiate the SASL security layer.
     ///
     /// # Errors
-    /// The other side has not proven a name.
+    /// Fails if the token is malformed or wrongly signed, or if the client selects a security layer.
     pub fn step(&mut self, token: &[u8]) -> Result<Answer, Refused> {
         if !self.offered {
             return if token.is_empty() {
@@ -138,7 +141,8 @@ impl Accepted {
             };
         }
         let chosen = self.context.unwrap(token)?;
-        // Behind it stands the name that the other side would like to have; it gets its own.
+        // The client's requested authorization id follows these four bytes. It is ignored in favor of the ticket's
+        // principal.
         if chosen.first() != NO_LAYER.first() || chosen.len() < NO_LAYER.len() {
             return Err(Refused::Layer);
         }
@@ -146,7 +150,7 @@ impl Accepted {
     }
 }
 
-/// A number of 32 bits, which some write with a sign; 0 where there is none.
+/// Reads a 32-bit field as unsigned, because some implementations encode it as signed. An absent field gives 0.
 fn unsigned(number: Option<i64>) -> u32 {
     let bytes = number.unwrap_or(0).to_be_bytes();
     bytes.last_chunk().copied().map_or(0, u32::from_be_bytes)
@@ -179,7 +183,8 @@ fn open_ticket(ticket: &Ticket, service: Service) -> Result<Zeroizing<Vec<u8>>, 
     })
 }
 
-/// Whom a ticket is for, as it says before it is opened: anybody's text.
+/// Returns the service name from the cleartext part of a ticket, for error messages. The name is untrusted input, so it
+/// is truncated.
 fn named(ticket: &Ticket) -> String {
     let name = ticket.service.principal(&ticket.realm);
     let name = name.map_or_else(|_| "nobody".to_owned(), |name| name.to_string());
@@ -202,7 +207,8 @@ fn judge_times(part: &EncTicketPart, client: &Principal, now: Duration) -> Resul
     Ok(())
 }
 
-/// What GSSAPI is asked for: behind 16 bytes that bind the login to a channel, which nobody does here.
+/// Extracts the GSSAPI flags from an authenticator's checksum. The 16 bytes of channel bindings before them are
+/// ignored.
 fn flags_of(checksum: Option<&Checksum>) -> Result<u32, Refused> {
     let bytes = checksum.filter(|checksum| checksum.kind == GSS_CHECKSUM);
     let bytes = bytes.and_then(|checksum| checksum.bytes.as_bytes().strip_prefix(&[16, 0, 0, 0]));
@@ -211,7 +217,7 @@ fn flags_of(checksum: Option<&Checksum>) -> Result<u32, Refused> {
     Ok(u32::from_le_bytes(*flags))
 }
 
-/// That this side could open the ticket.
+/// Builds the AP-REP for mutual authentication, which proves that the acceptor could decrypt the ticket.
 fn proof(shown: &Authenticator, session_key: &Key, random: [u8; CONFOUNDER_LEN]) -> Vec<u8> {
     let part = EncApRepPart {
         time: shown.time,

@@ -1,7 +1,8 @@
-//! Messages behind the login: wrapped, which is signed here and never encrypted (RFC 4121, section 4.2).
+//! The established GSSAPI security context and its Wrap tokens (RFC 4121, section 4.2). Tokens are signed, never
+//! encrypted.
 //!
 //! ```text
-//! 05 04, flags, ff, length of the checksum (2), turned by (2), number (8), message, checksum
+//! 05 04, flags, ff, checksum length (2), right rotation count (2), sequence number (8), message, checksum
 //! ```
 
 use crate::crypto::Key;
@@ -13,15 +14,15 @@ const BY_ACCEPTOR: u8 = 1;
 const SEALED: u8 = 2;
 const BY_SUBKEY: u8 = 4;
 
-/// Longest message, bytes: a name is all that comes.
+/// Maximum bytes after the header of a Wrap token. The payload is only the security layer choice and a user name.
 const MESSAGE_MAX: usize = 4096;
 
-/// Which side of the login this is.
+/// The role of this process in the GSSAPI handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// It connected.
+    /// The client, which presents a ticket.
     Initiator,
-    /// It was connected to.
+    /// The server, which verifies the ticket.
     Acceptor,
 }
 
@@ -40,7 +41,7 @@ impl Side {
         }
     }
 
-    /// What keys are used for when this side wraps.
+    /// Returns the key usage number for Wrap tokens that this side sends (RFC 4121, section 2).
     fn usage(self) -> u32 {
         match self {
             Self::Initiator => 24,
@@ -49,14 +50,14 @@ impl Side {
     }
 }
 
-/// What both sides know after a login.
+/// A GSSAPI security context: the key and sequence number for Wrap tokens after the AP exchange.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) side: Side,
     pub(crate) key: Key,
-    /// Whether the acceptor chose the key.
+    /// Whether `key` is a subkey that the acceptor chose (the `AcceptorSubkey` flag).
     pub(crate) by_subkey: bool,
-    /// The number of the next message from here.
+    /// The sequence number of the next outgoing token.
     pub(crate) sequence: u64,
 }
 
@@ -65,12 +66,12 @@ impl Context {
         side.flag() | if self.by_subkey { BY_SUBKEY } else { 0 }
     }
 
-    /// Signs a message.
+    /// Builds a signed, unencrypted Wrap token around `message`.
     pub(crate) fn wrap(&mut self, message: &[u8]) -> Vec<u8> {
         let [a, b, c, d, e, f, g, h] = self.sequence.to_be_bytes();
         self.sequence += 1;
         let flags = self.flags(self.side);
-        // The checksum is over a head that tells neither its length nor how the rest is turned.
+        // The checksum covers the header with its checksum length and rotation count set to zero.
         let mut head = [5, 4, flags, 0xff, 0, 0, 0, 0, a, b, c, d, e, f, g, h];
         let checksum = self.key.checksum(self.side.usage(), &[message, &head]);
         let [_, _, _, _, _, len, ..] = &mut head;
@@ -78,7 +79,7 @@ impl Context {
         [&head[..], message, &checksum].concat()
     }
 
-    /// The message that the other side signed.
+    /// Verifies a Wrap token from the peer and returns its message.
     pub(crate) fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, Refused> {
         const WHAT: Refused = Refused::Damaged("the token behind the login");
         let (head, rest) = token.split_first_chunk::<HEAD_LEN>().ok_or(WHAT)?;

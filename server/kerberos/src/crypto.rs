@@ -10,10 +10,10 @@ use zeroize::Zeroizing;
 
 const BLOCK_LEN: usize = 16;
 
-/// Length of the random bytes that each encryption takes.
+/// Length in bytes of the confounder, the random block that is prepended to each plaintext.
 pub const CONFOUNDER_LEN: usize = BLOCK_LEN;
 
-/// An encryption type.
+/// A supported Kerberos encryption type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Enctype {
     /// aes128-cts-hmac-sha1-96.
@@ -26,7 +26,7 @@ pub enum Enctype {
     Aes256Sha2,
 }
 
-/// What a derived key is for: the last byte of the constant that it is derived with.
+/// The purpose of a derived key, encoded as the last byte of the key derivation constant.
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
 enum Purpose {
@@ -43,13 +43,13 @@ impl Enctype {
         Self::Aes256Sha2,
     ];
 
-    /// By its assigned number.
+    /// Looks up an encryption type by its IANA number. Returns `None` for unsupported types.
     #[must_use]
     pub fn from_number(number: i32) -> Option<Self> {
         Self::ALL.into_iter().find(|known| known.number() == number)
     }
 
-    /// Its assigned number.
+    /// Returns the IANA number of this encryption type.
     #[must_use]
     pub fn number(self) -> i32 {
         match self {
@@ -60,7 +60,7 @@ impl Enctype {
         }
     }
 
-    /// The name that `klist -e` shows, for the types that are not supported, too.
+    /// Returns the name of an encryption type as `klist -e` prints it, including unsupported types.
     #[must_use]
     pub fn name_of(number: i32) -> String {
         let name = match number {
@@ -84,7 +84,7 @@ impl Enctype {
         }
     }
 
-    /// Length of checksums.
+    /// Length in bytes of the truncated HMAC.
     pub(crate) fn mac_len(self) -> usize {
         match self {
             Self::Aes128Sha1 | Self::Aes256Sha1 => 12,
@@ -105,7 +105,7 @@ impl Enctype {
         }
     }
 
-    /// Compares without telling by its time where the difference is.
+    /// Verifies a truncated HMAC in constant time.
     fn is_mac(self, key: &[u8], parts: &[&[u8]], mac: &[u8]) -> bool {
         let right = match self {
             Self::Aes128Sha1 | Self::Aes256Sha1 => {
@@ -136,14 +136,14 @@ fn tag<M: Mac>(mac: M) -> Vec<u8> {
     mac.finalize().into_bytes().to_vec()
 }
 
-/// A key of the length of its type. It is overwritten when it is dropped, like the keys that are derived from it.
+/// A key whose length matches its encryption type. The key and all keys derived from it are zeroized on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Key {
     enctype: Enctype,
     bytes: Zeroizing<Vec<u8>>,
 }
 
-/// No log shows a key.
+/// Omits the key bytes, so that they never appear in logs.
 impl std::fmt::Debug for Key {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} (hidden)", self.enctype)
@@ -151,7 +151,7 @@ impl std::fmt::Debug for Key {
 }
 
 impl Key {
-    /// `None`: of another length than its type has.
+    /// Returns `None` if `bytes` has the wrong length for `enctype`.
     pub(crate) fn new(enctype: Enctype, bytes: &[u8]) -> Option<Self> {
         let bytes = Some(bytes).filter(|bytes| bytes.len() == enctype.key_len())?;
         Some(Self {
@@ -169,7 +169,7 @@ impl Key {
         &self.bytes
     }
 
-    /// Encrypts; the confounder must never have been used before.
+    /// Encrypts `plain` and appends an HMAC. The confounder must be fresh random bytes.
     pub(crate) fn encrypt(
         &self,
         usage: u32,
@@ -193,11 +193,12 @@ impl Key {
         data
     }
 
-    /// Decrypts; `None`: it was encrypted with another key, for another purpose, or is damaged.
+    /// Verifies and decrypts `cipher`. Returns `None` if the key or usage number is wrong, or the ciphertext is
+    /// corrupt.
     pub(crate) fn decrypt(&self, usage: u32, cipher: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let len = cipher.len().checked_sub(self.enctype.mac_len())?;
         let (cipher, mac) = cipher.split_at_checked(len)?;
-        // Nothing is encrypted that has no byte behind the random ones.
+        // A valid ciphertext has at least one byte after the confounder.
         if cipher.len() <= BLOCK_LEN {
             return None;
         }
@@ -207,7 +208,7 @@ impl Key {
             return None;
         }
         let key = self.derive(usage, Purpose::Encryption);
-        // Tickets contain session keys.
+        // Zeroize the plaintext on drop: a decrypted ticket contains a session key.
         let mut data = Zeroizing::new(cipher.to_vec());
         match self.enctype {
             Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => open::<Aes128>(&key, &mut data),
@@ -220,7 +221,7 @@ impl Key {
         Some(data)
     }
 
-    /// The keyed checksum.
+    /// Computes the keyed checksum (a truncated HMAC) of the concatenated `parts`.
     pub(crate) fn checksum(&self, usage: u32, parts: &[&[u8]]) -> Vec<u8> {
         let key = self.derive(usage, Purpose::Checksum);
         let mut mac = self.enctype.mac(&key, parts);
@@ -228,7 +229,7 @@ impl Key {
         mac
     }
 
-    /// Whether this is the keyed checksum.
+    /// Verifies the keyed checksum of the concatenated `parts` in constant time.
     pub(crate) fn is_checksum(&self, usage: u32, parts: &[&[u8]], checksum: &[u8]) -> bool {
         let key = self.derive(usage, Purpose::Checksum);
         self.enctype.is_mac(&key, parts, checksum)
@@ -246,7 +247,7 @@ impl Key {
         })
     }
 
-    /// KDF-HMAC-SHA2 of RFC 8009, section 3.
+    /// The key derivation function KDF-HMAC-SHA2 (RFC 8009, section 3).
     fn hashed(&self, constant: &[u8], len: u32) -> Vec<u8> {
         let bits = (len * 8).to_be_bytes();
         let parts: [&[u8]; 4] = [&[0, 0, 0, 1], constant, &[0], &bits];
@@ -256,7 +257,7 @@ impl Key {
     }
 }
 
-/// DK of RFC 3961, section 5.1.
+/// The key derivation function DK (RFC 3961, section 5.1).
 fn chained<C: KeyInit + BlockCipherEncrypt + BlockSizeUser<BlockSize = BlockSize>>(
     key: &[u8],
     constant: &[u8],
@@ -286,8 +287,8 @@ fn open<C: KeyInit + BlockCipherDecrypt>(key: &[u8], data: &mut [u8]) {
     mode.decrypt(data).expect("there is at least one block");
 }
 
-/// The n-fold of RFC 3961, section 5.1, to one block: the text again and again, each time turned right by 13 bits,
-/// cut into blocks whose sum in ones' complement it is.
+/// Stretches `text` to one block with n-fold (RFC 3961, section 5.1): repeats the input, rotating each copy right by 13
+/// more bits, and adds the resulting blocks in ones' complement.
 fn n_fold(text: &[u8]) -> [u8; BLOCK_LEN] {
     let bits = text.len() * 8;
     let bit = |at: usize| {
@@ -295,8 +296,8 @@ fn n_fold(text: &[u8]) -> [u8; BLOCK_LEN] {
         let byte = text.get(turned / 8).copied().unwrap_or_default();
         u128::from((byte >> (7 - turned % 8)) & 1)
     };
-    // As many blocks as the text has bytes are a multiple of both lengths; several such multiples would count
-    // several times.
+    // The repeated input must be exactly lcm(input length, block length) bytes long. A larger common multiple would
+    // give another sum.
     let blocks = text.len() / common_divisor(text.len(), BLOCK_LEN);
     let sum = (0..blocks).fold(0u128, |sum, block| {
         let first = block * BLOCK_LEN * 8;
@@ -330,7 +331,7 @@ mod tests {
         assert_eq!(derived, keys.map(hex), "{enctype}");
     }
 
-    /// RFC 8009, appendix A.
+    /// Uses the key derivation test vectors of RFC 8009, appendix A.
     #[test]
     fn keys_are_derived_as_in_the_standard() {
         derives(
@@ -353,7 +354,7 @@ mod tests {
         );
     }
 
-    /// RFC 8009, appendix A.
+    /// Uses the encryption test vectors of RFC 8009, appendix A.
     #[test]
     fn messages_are_encrypted_as_in_the_standard() {
         for (enctype, key, confounder, cipher) in [

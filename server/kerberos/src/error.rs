@@ -1,85 +1,85 @@
-//! Why somebody has not proven a name.
+//! Errors of Kerberos authentication.
 
 use crate::crypto::Enctype;
 
-/// What is wrong, and what helps.
+/// The reason why Kerberos authentication failed. Messages include a remedy where there is one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Nothing of Kerberos.
+    /// The token is not a GSSAPI token of the Kerberos mechanism.
     #[error(
         "the token is not a Kerberos token of GSSAPI: the other side must log in with a Krb5LoginModule"
     )]
     NotKerberos,
-    /// A part that is not what it must be.
+    /// The named part of a message cannot be decoded, decrypted or verified.
     #[error("{0} is damaged")]
     Damaged(&'static str),
-    /// Something is encrypted in a way that is not understood.
+    /// A ticket or key uses an unsupported encryption type.
     #[error(
         "{what} is encrypted with {}, which is not supported: let the KDC and the clients use AES \
          (aes256-cts-hmac-sha1-96)", Enctype::name_of(*number)
     )]
     Enctype {
-        /// Name of the field.
+        /// The message part that uses the encryption type, such as "the ticket".
         what: &'static str,
-        /// By the number of the encryption type.
+        /// The IANA number of the encryption type.
         number: i32,
     },
-    /// No key to open the ticket.
+    /// No key in the keytab decrypts the ticket.
     #[error(
         "the ticket is for {service}, and the keytab has no matching key of {principal} ({enctype}, version \
          {kvno}): export the keytab again, or let the client log in again"
     )]
     NoKey {
-        /// Whom the ticket names.
+        /// The service principal that the ticket claims to be for (unverified).
         service: String,
-        /// Whose keys were tried.
+        /// The principal whose keytab keys were tried.
         principal: String,
-        /// How it is encrypted.
+        /// The encryption type of the ticket.
         enctype: Enctype,
-        /// The version of its key.
+        /// The key version number in the ticket, or 0 if absent.
         kvno: u32,
     },
-    /// The ticket is over.
+    /// The ticket has expired.
     #[error("the ticket of {client} expired {seconds} s ago: the client must log in again")]
     Expired {
-        /// The principal in the ticket.
+        /// The client principal in the ticket.
         client: String,
-        /// How long ago.
+        /// Seconds since the ticket expired.
         seconds: u64,
     },
-    /// The ticket begins later.
+    /// The ticket's start time is in the future, or its INVALID flag is set.
     #[error("the ticket of {client} is not valid yet: check the clocks")]
     NotYet {
-        /// The principal in the ticket.
+        /// The client principal in the ticket.
         client: String,
     },
-    /// Clocks that differ.
+    /// The authenticator's timestamp differs from the local clock by more than the allowed clock skew.
     #[error(
         "the clock of {client} differs by {seconds} s, more than {} s: synchronize the clocks",
         crate::CLOCK_SKEW.as_secs()
     )]
     Skew {
-        /// The principal in the ticket.
+        /// The client principal in the ticket.
         client: String,
-        /// By how much.
+        /// The clock difference in seconds.
         seconds: u64,
     },
-    /// The same login was there before.
+    /// The authenticator is already in the replay cache. Holds the client principal.
     #[error("the login of {0} was already used once")]
     Replayed(String),
-    /// So many logins are remembered that no more can be.
+    /// The replay cache is full, so no more logins can be accepted for now.
     #[error("too many logins within {} s", 2 * crate::CLOCK_SKEW.as_secs())]
     TooMany,
-    /// The ticket is somebody else's than who shows it.
+    /// The authenticator and the ticket name different clients.
     #[error("the ticket belongs to another principal")]
     NotTheOwner,
-    /// A name that no ACL could tell from another.
+    /// The principal cannot be written as an unambiguous ACL id.
     #[error(
         "an ACL cannot contain this principal: it has more than two parts, an empty part, or a part with / or \
          @"
     )]
     Name,
-    /// It wants what was not offered.
+    /// The peer requires a SASL security layer (integrity or confidentiality), which is not supported.
     #[error("the client asked for a protection layer, which is not supported")]
     Layer,
 }

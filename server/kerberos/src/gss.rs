@@ -1,12 +1,12 @@
-//! The first tokens of GSSAPI with Kerberos: an object identifier, what the token is, and a message of Kerberos
-//! (RFC 2743, section 3.1, and RFC 4121, section 4.1).
+//! Framing of GSSAPI context establishment tokens: the mechanism OID, a token id and a Kerberos message (RFC 2743,
+//! section 3.1, and RFC 4121, section 4.1).
 
 use der::asn1::AnyRef;
 use der::{Decode, Encode, Tag, TagNumber, Tagged};
 
 use crate::error::Refused;
 
-/// 1.2.840.113554.1.2.2, with its tag and length.
+/// The DER encoding of the Kerberos mechanism OID, 1.2.840.113554.1.2.2.
 const KERBEROS: [u8; 11] = [
     0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x12, 0x01, 0x02, 0x02,
 ];
@@ -16,7 +16,7 @@ const FRAME: Tag = Tag::Application {
     number: TagNumber(0),
 };
 
-/// What a token holds.
+/// The token id (`TOK_ID`), which identifies the Kerberos message inside a GSSAPI token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub(crate) enum Kind {
@@ -24,7 +24,7 @@ pub(crate) enum Kind {
     ApRep = 0x0200,
 }
 
-/// The message in a token.
+/// Strips the GSSAPI framing from a token of the expected kind and returns the Kerberos message.
 pub(crate) fn opened(token: &[u8], kind: Kind) -> Result<&[u8], Refused> {
     let frame = AnyRef::from_der(token).map_err(|_| Refused::NotKerberos)?;
     let inner = Some(frame).filter(|frame| frame.tag() == FRAME);
@@ -34,7 +34,7 @@ pub(crate) fn opened(token: &[u8], kind: Kind) -> Result<&[u8], Refused> {
         .ok_or(Refused::NotKerberos)
 }
 
-/// A token that holds a message.
+/// Wraps a Kerberos message in GSSAPI framing.
 pub(crate) fn framed(kind: Kind, message: &[u8]) -> Vec<u8> {
     let inner = [&KERBEROS[..], &(kind as u16).to_be_bytes()[..], message].concat();
     let frame = AnyRef::new(FRAME, &inner).and_then(|frame| frame.to_der());

@@ -1,4 +1,4 @@
-//! The side that connects: shows its ticket, and has the other side prove that it can open it.
+//! The GSSAPI initiator (client side): presents a service ticket and requires mutual authentication.
 
 use std::time::Duration;
 
@@ -16,23 +16,26 @@ use crate::messages::{
 };
 use crate::principal::Principal;
 
-/// Messages may be signed.
+/// `GSS_C_INTEG_FLAG`: the initiator requests support for signed messages.
 const SIGNED: u32 = 32;
 
-/// The bit of an AP-REQ that asks for an answer.
+/// The AP-REQ options with only `mutual-required` set, which asks the acceptor for an AP-REP.
 const WANTS_ANSWER: [u8; 4] = [0x20, 0, 0, 0];
 
-/// One login.
+/// The initiator's state in a GSSAPI handshake.
 #[derive(Debug)]
 pub struct Connecting {
     key: Key,
     made_at: Duration,
     sequence: u32,
-    /// `None`: the other side has not proven anything.
+    /// The security context; `None` until the acceptor's AP-REP has been verified.
     context: Option<Context>,
 }
 
-/// Makes the first token, at a time since 1970. The random bytes must never have been used before.
+/// Starts a handshake, and returns its state and the first token (AP-REQ).
+///
+/// `now` is the time since the Unix epoch. `confounder` and `number`, which seeds the sequence number, must be fresh
+/// random bytes.
 #[must_use]
 pub fn connect(
     credential: &Credential,
@@ -40,7 +43,7 @@ pub fn connect(
     confounder: [u8; CONFOUNDER_LEN],
     number: [u8; 4],
 ) -> (Connecting, Vec<u8>) {
-    // Some take it for a number with a sign.
+    // Clear the top bits, because some implementations read the sequence number as signed.
     let sequence = u32::from_be_bytes(number) >> 2;
     let shown = authenticator(&credential.client, now, sequence);
     let token = request(credential, &shown, confounder);
@@ -53,7 +56,7 @@ pub fn connect(
     (connecting, token)
 }
 
-/// Who shows a ticket, and when.
+/// Encodes a plaintext authenticator with the client's name, the current time and the GSSAPI flags.
 pub(crate) fn authenticator(shown_by: &Principal, now: Duration, sequence: u32) -> Vec<u8> {
     let flags = (WANTS_PROOF | SIGNED).to_le_bytes();
     let checksum = [&[16, 0, 0, 0], &[0; 16][..], &flags].concat();
@@ -77,7 +80,7 @@ pub(crate) fn authenticator(shown_by: &Principal, now: Duration, sequence: u32) 
     encoded(tags::AUTHENTICATOR, &authenticator)
 }
 
-/// The token that shows a ticket.
+/// Builds the AP-REQ token from a ticket and a plaintext authenticator, which is encrypted with the session key.
 pub(crate) fn request(
     credential: &Credential,
     authenticator: &[u8],
@@ -100,10 +103,10 @@ pub(crate) fn request(
 }
 
 impl Connecting {
-    /// Answers the other side's token.
+    /// Processes a token from the acceptor (the AP-REP, then the security layer offer) and returns the reply.
     ///
     /// # Errors
-    /// The other side has not proven that the ticket is for it, or wants a protection layer.
+    /// Fails if a token cannot be verified, or if the acceptor requires a security layer.
     pub fn answer(&mut self, token: &[u8]) -> Result<Vec<u8>, Refused> {
         if let Some(context) = &mut self.context {
             let offered = context.unwrap(token)?;
@@ -133,7 +136,7 @@ impl Connecting {
         Ok(Vec::new())
     }
 
-    /// Whether the other side has proven that the ticket is for it.
+    /// Whether the acceptor has authenticated itself with a valid AP-REP.
     #[must_use]
     pub fn is_proven(&self) -> bool {
         self.context.is_some()

@@ -1,7 +1,7 @@
-//! Gets a ticket from a KDC by a key of the keytab (RFC 4120, section 3.1).
+//! The AS exchange: obtains a ticket from a KDC with a key from the keytab (RFC 4120, section 3.1).
 //!
-//! It is asked for a ticket of the service at once, as `kinit -S` does, and not for one with which others could be
-//! had: a server talks to its peers and to nobody else.
+//! The request asks directly for a service ticket, like `kinit -S`. No ticket-granting ticket is needed, because a
+//! server authenticates only to its peers.
 
 use std::time::Duration;
 
@@ -16,62 +16,62 @@ use crate::messages::{
 };
 use crate::principal::Principal;
 
-/// Longest answer of a KDC, bytes.
+/// Maximum length of a KDC reply in bytes.
 pub const ANSWER_LEN_MAX: usize = 256 * 1024;
 
-/// The kind of proof that is a time, encrypted with the client's key.
+/// The pre-authentication type `PA-ENC-TIMESTAMP`: a timestamp encrypted with the client's key.
 const ENCRYPTED_TIME: i32 = 2;
 
 /// The error code `KDC_ERR_SVC_UNAVAILABLE`.
 const SVC_UNAVAILABLE: i32 = 29;
 
-/// Kinds of names: a user's, and a service with its host.
+/// Principal name types: `NT-PRINCIPAL` for a user, and `NT-SRV-HST` for a service on a host.
 const USER: i32 = 1;
 const SERVICE: i32 = 3;
 
-/// Why there is no ticket.
+/// The reason why no ticket could be obtained from a KDC.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoTicket {
-    /// The KDC says so.
+    /// The KDC rejected the request with a KRB-ERROR.
     #[error("the KDC refused to give {client} a ticket for {service}: {why}")]
     Refused {
-        /// Who asked.
+        /// The principal that requested the ticket.
         client: String,
-        /// For what.
+        /// The service principal that the ticket was requested for.
         service: String,
-        /// What it says, and what helps.
+        /// An explanation and remedy, followed by the KDC's error code and text.
         why: String,
     },
-    /// `KDC_ERR_SVC_UNAVAILABLE`: another KDC may answer.
+    /// The KDC returned `KDC_ERR_SVC_UNAVAILABLE`. Another KDC may succeed.
     #[error("the KDC is unavailable")]
     Unavailable,
-    /// The keytab has nothing to ask with.
+    /// The keytab has no usable key for the named client principal.
     #[error("the keytab has no usable key of {0}")]
     NoKey(String),
-    /// An answer that is none.
+    /// The KDC's reply cannot be decoded or decrypted, or does not match the request.
     #[error("cannot read the answer of the KDC: {0}")]
     Answer(#[from] Refused),
 }
 
-/// A ticket, and what belongs to it.
+/// A service ticket with its client principal, session key and expiry time.
 #[derive(Debug, Clone)]
 pub struct Credential {
     pub(crate) client: Principal,
-    /// What stands under the tag of the ticket.
+    /// The DER-encoded ticket without its outer `[APPLICATION 1]` tag.
     pub(crate) ticket: Vec<u8>,
     pub(crate) key: Key,
-    /// When it expires, since 1970.
+    /// The ticket's expiry time, since the Unix epoch.
     pub expires: Duration,
 }
 
-/// A question to a KDC.
+/// An AS-REQ for a KDC, with the state needed to verify the reply.
 #[derive(Debug)]
 pub struct Question<'a> {
     client: &'a Principal,
     service: &'a Principal,
     keytab: &'a Keytab,
     nonce: i64,
-    /// To be sent, behind its length.
+    /// The encoded AS-REQ. The sender must add the length prefix for TCP.
     pub message: Vec<u8>,
 }
 
@@ -205,11 +205,12 @@ fn name(kind: i32, principal: &Principal) -> Name {
 }
 
 impl<'a> Question<'a> {
-    /// Asks for a ticket with which `client`, whose key is in the keytab, can connect to `service`, at a time since
-    /// 1970. The random bytes must never have been used before.
+    /// Builds a request for a ticket that lets `client` authenticate to `service`.
+    ///
+    /// `now` is the time since the Unix epoch. `confounder` and `nonce` must be fresh random bytes.
     ///
     /// # Errors
-    /// The keytab has no key of the client.
+    /// Fails if the keytab has no usable key for `client`.
     pub fn new(
         client: &'a Principal,
         service: &'a Principal,
@@ -248,7 +249,7 @@ impl<'a> Question<'a> {
                 client: name(USER, client),
                 realm: Text(client.realm.clone()),
                 service: name(SERVICE, service),
-                // As long as the KDC allows.
+                // An end time of zero requests the longest lifetime that the KDC allows.
                 till: at(Duration::ZERO),
                 nonce,
                 enctypes: enctypes.iter().map(|enctype| enctype.number()).collect(),
@@ -263,10 +264,10 @@ impl<'a> Question<'a> {
         })
     }
 
-    /// Takes the answer, without its length.
+    /// Decrypts and verifies the KDC's reply, which is passed without its length prefix.
     ///
     /// # Errors
-    /// The KDC refuses, or this is no answer.
+    /// Fails if the KDC returned an error, or if the reply is malformed or does not match this request.
     pub fn answered(&self, answer: &[u8]) -> Result<Credential, NoTicket> {
         const WHAT: &str = "the ticket";
         if let Ok(error) = decoded::<KrbError>(tags::KRB_ERROR, answer, WHAT) {
@@ -289,7 +290,7 @@ impl<'a> Question<'a> {
             plain.ok()
         });
         let opened = opened.ok_or(Refused::Damaged(WHAT))?;
-        // Some write one tag, some the other.
+        // Some KDCs tag this part as `EncTGSRepPart` even in an AS-REP (RFC 4120, section 5.4.2).
         let part: EncKdcRepPart = decoded(tags::ENC_AS_REP_PART, &opened, WHAT)
             .or_else(|_| decoded(tags::ENC_TGS_REP_PART, &opened, WHAT))?;
         let is_ours = part.nonce == self.nonce
@@ -308,7 +309,7 @@ impl<'a> Question<'a> {
     }
 }
 
-/// What a ticket stands under.
+/// The ASN.1 tag of a ticket, `[APPLICATION 1]`.
 pub(crate) const TICKET: Tag = Tag::Application {
     constructed: true,
     number: tags::TICKET,
@@ -323,7 +324,7 @@ pub(crate) fn octets(bytes: &[u8]) -> &OctetStringRef {
     OctetStringRef::new(bytes).expect("it is short")
 }
 
-/// What an error of the KDC means, and what helps (RFC 4120, section 7.5.9).
+/// Explains a KDC error code and suggests a remedy (RFC 4120, section 7.5.9).
 fn explained(error: &KrbError) -> String {
     let why = match error.code {
         6 => "the KDC does not know the client: create the principal",
@@ -388,7 +389,7 @@ mod tests {
         for len in 0..answer.len() {
             assert!(question.answered(&answer[..len]).is_err(), "{len}");
         }
-        // Its own question is no answer.
+        // An AS-REQ that is echoed back must not be accepted as a reply.
         assert!(question.answered(&question.message).is_err());
         assert!(AsRep::from_der(&question.message).is_err());
     }

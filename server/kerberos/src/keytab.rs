@@ -1,53 +1,54 @@
-//! The keytab: keys of services in a file, as `ktutil`, `kadmin` and `ktpass` write it (version 2 of MIT's format).
+//! Parses keytab files as `ktutil`, `kadmin` and `ktpass` write them (version 2 of the MIT format).
 //!
 //! ```text
-//! 05 02, then each entry: its length (4 bytes; negative: a hole), then
-//!   parts (2), realm, each part, kind of name (4), time (4), version (1), type (2), key, version (4) or nothing
+//! 05 02, then for each entry: length (4 bytes; negative for a deleted entry), then
+//!   component count (2), realm, components, name type (4), timestamp (4), key version (1), enctype (2), key,
+//!   optional key version (4)
 //! ```
-//! Texts and keys have their length (2 bytes) before them.
+//! Strings and keys have a 2-byte length prefix.
 
 use crate::crypto::{Enctype, Key};
 use crate::principal::Principal;
 
-/// Longest file that is read, bytes.
+/// Maximum size of a keytab file in bytes.
 pub const KEYTAB_LEN_MAX: u64 = 4 * 1024 * 1024;
 
-/// One key.
+/// A keytab entry: one key of one principal.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     pub(crate) principal: Principal,
     pub(crate) kvno: u32,
-    /// By its number: those that are not supported are named in messages.
+    /// The encryption type as a raw number, so that error messages can name unsupported types.
     enctype: i32,
     key: Option<Key>,
 }
 
-/// The keys of a file.
+/// A parsed keytab file.
 #[derive(Debug, Clone, Default)]
 pub struct Keytab {
     entries: Vec<Entry>,
 }
 
-/// A file that is no keytab, or has no key that is of use.
+/// The reason why a keytab is invalid or has no usable key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadKeytab {
-    /// Another file.
+    /// The file does not start with the keytab magic number.
     #[error("it is not a keytab; export one with ktadd (MIT) or ktpass (Active Directory)")]
     NotOne,
-    /// It ends in the middle.
+    /// The file is truncated or has a malformed entry.
     #[error("it is incomplete or damaged; export it again")]
     Damaged,
-    /// Nothing of this principal.
+    /// The keytab has no key for the requested principal.
     #[error(
         "it has no key of {wanted}, only of {found}: correct principal= or export the right keytab"
     )]
     NotThere {
-        /// Who is looked for.
+        /// The requested principal.
         wanted: String,
-        /// Who is there.
+        /// Up to five of the principals in the keytab, separated by commas.
         found: String,
     },
-    /// Keys that are of no use.
+    /// All keys of the principal have unsupported encryption types.
     #[error(
         "all its keys of {principal} have the type {enctypes}, which is not supported: export it again with \
          -e aes256-cts-hmac-sha1-96:normal"
@@ -55,22 +56,22 @@ pub enum BadKeytab {
     Enctypes {
         /// The principal that the keys are for.
         principal: String,
-        /// What they are.
+        /// The names of the unsupported encryption types, separated by commas.
         enctypes: String,
     },
 }
 
 impl Keytab {
-    /// Reads a file.
+    /// Parses the contents of a keytab file.
     ///
     /// # Errors
-    /// It is none.
+    /// Fails if the file is not a keytab, or is truncated or malformed.
     pub fn read(file: &[u8]) -> Result<Self, BadKeytab> {
         let mut rest = file.strip_prefix(&[5, 2]).ok_or(BadKeytab::NotOne)?;
         let mut entries = Vec::new();
         while !rest.is_empty() {
             let len = i32::from_be_bytes(take(&mut rest).ok_or(BadKeytab::Damaged)?);
-            // What is behind a length of zero was never written.
+            // A zero length marks the end of the entries.
             if len == 0 {
                 break;
             }
@@ -84,10 +85,10 @@ impl Keytab {
         Ok(Self { entries })
     }
 
-    /// Whether there is a key of this principal that is of use.
+    /// Checks that the keytab has a usable key for `principal`.
     ///
     /// # Errors
-    /// There is none; why.
+    /// Fails if the principal has no key, or only keys of unsupported types.
     pub fn check(&self, principal: &Principal) -> Result<(), BadKeytab> {
         let own: Vec<&Entry> = self.of(principal).collect();
         if own.iter().any(|entry| entry.key.is_some()) {
@@ -116,7 +117,7 @@ impl Keytab {
         })
     }
 
-    /// The principals in it.
+    /// Returns the principal of each entry. A principal with several keys is repeated.
     pub fn principals(&self) -> impl Iterator<Item = &Principal> {
         self.entries.iter().map(|entry| &entry.principal)
     }
@@ -126,7 +127,7 @@ impl Keytab {
         all.filter(move |entry| entry.principal == *principal)
     }
 
-    /// The types of a principal's newest keys.
+    /// Returns the supported encryption types of the principal's newest key version, most preferred first.
     pub(crate) fn enctypes(&self, principal: &Principal) -> Vec<Enctype> {
         let newest = self.of(principal).map(|entry| entry.kvno).max();
         let keys = self
@@ -134,13 +135,14 @@ impl Keytab {
             .filter(|entry| Some(entry.kvno) == newest);
         let enctypes = keys.filter_map(|entry| Some(entry.key.as_ref()?.enctype()));
         let mut enctypes: Vec<Enctype> = enctypes.collect();
-        // Every KDC knows those with SHA-1, and the long ones are the better ones.
+        // Prefer the SHA-1 types, which every KDC supports, and then longer keys.
         enctypes.sort_by_key(|enctype| (enctype.is_sha2(), std::cmp::Reverse(enctype.key_len())));
         enctypes
     }
 
-    /// Keys of this principal and type: first those of the wanted version, then the newest. Versions are not the
-    /// same everywhere: `ktpass` writes what it is given.
+    /// Returns the principal's keys of type `enctype`: version `kvno` first, then the others from newest to oldest.
+    /// Other versions are included because a keytab can disagree with the KDC: `ktpass` writes any version that it is
+    /// given.
     pub(crate) fn keys(&self, principal: &Principal, enctype: Enctype, kvno: u32) -> Vec<&Key> {
         let mut found: Vec<(u32, &Key)> = self
             .of(principal)

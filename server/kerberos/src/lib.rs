@@ -1,22 +1,22 @@
 //! GSSAPI with Kerberos, as ZooKeeper's clients and servers use it in SASL (RFC 4752).
 //!
 //! ```text
-//! who connects                                    who accepts
-//!   AP-REQ: ticket, authenticator ----------------->  opens the ticket with a key of its keytab
-//!          <----------------- AP-REP                  where the other side wants proof, too
-//!   (empty) ---------------------------------------->
-//!          <----------------- wrapped: no protection layer
-//!   wrapped: no protection layer, name ------------->  proven
+//! initiator                                          acceptor
+//!   AP-REQ: ticket, authenticator ----------------->  decrypts the ticket with a key from its keytab
+//!          <----------------- AP-REP                  only if the initiator requests mutual authentication
+//!   (empty) --------------------------------------->
+//!          <----------------- Wrap: no security layer
+//!   Wrap: no security layer, authorization id ----->  authenticated
 //! ```
 //!
-//! Whoever accepts needs no KDC: the ticket is encrypted with a key that only the KDC and the keytab have. Whoever
-//! connects gets a ticket from a KDC first. No clock, no socket, no file and no random source is in here: times and
+//! The acceptor never contacts a KDC: the ticket is encrypted with a key that only the KDC and the keytab hold. The
+//! initiator first obtains a ticket from a KDC. The crate does no I/O and has no clock or random source: times and
 //! random bytes are arguments.
 //!
-//! Sources: RFC 4120 (Kerberos), RFC 4121 (its GSSAPI tokens), RFC 4752 (SASL), RFC 3961, 3962 and 8009
-//! (encryption), `KerberosName` of Apache ZooKeeper 3.9 (names). Left out: DES and RC4, which are broken; addresses in
-//! tickets, the transited realms and authorization data, which Java's acceptor does not judge either; delegated
-//! credentials.
+//! Sources: RFC 4120 (Kerberos), RFC 4121 (its GSSAPI tokens), RFC 4752 (SASL), RFC 3961, 3962 and 8009 (encryption),
+//! and `KerberosName` of Apache ZooKeeper 3.9 (name mapping). Not implemented: DES and RC4, which are broken; checks of
+//! ticket addresses, transited realms and authorization data, which Java's acceptor also omits; and credential
+//! delegation.
 
 mod acceptor;
 mod context;
@@ -43,9 +43,9 @@ pub use names::{BadRules, NameRules};
 pub use principal::{BadPrincipal, Principal};
 pub use replay::Replays;
 
-/// Clocks may differ by this much.
+/// Maximum tolerated clock difference when checking tickets and authenticators.
 pub const CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 60);
 
-/// Longest token that is looked at, bytes. A ticket of Active Directory lists the groups of its user and can have
-/// some 48 KiB.
+/// Maximum length in bytes of a client's first token. An Active Directory ticket lists its user's groups and can reach
+/// about 48 KiB.
 pub const TOKEN_LEN_MAX: usize = 128 * 1024;

@@ -1,4 +1,4 @@
-//! Messages of Kerberos, as far as they are needed (RFC 4120, section 5 and appendix A).
+//! ASN.1 definitions of the Kerberos messages that this crate needs (RFC 4120, section 5 and appendix A).
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
 use crate::error::Refused;
 use crate::principal::Principal;
 
-/// The version of the protocol.
+/// The Kerberos protocol version number (`pvno`).
 pub(crate) const VERSION: i32 = 5;
 
-/// Messages by the numbers of their tags, which those with a `msg-type` repeat there.
+/// The ASN.1 application tag of each Kerberos message. A message's `msg-type` field has the same number.
 pub(crate) mod tags {
     use der::TagNumber;
 
@@ -30,13 +30,13 @@ pub(crate) mod tags {
     pub(crate) const ENC_AP_REP_PART: TagNumber = TagNumber(27);
     pub(crate) const KRB_ERROR: TagNumber = TagNumber(30);
 
-    /// As `msg-type` has it.
+    /// Converts an application tag to the value of the `msg-type` field.
     pub(crate) fn number(tag: TagNumber) -> i32 {
         i32::try_from(tag.value()).expect("tags are small")
     }
 }
 
-/// What keys are used for (RFC 4120, section 7.5.1).
+/// Key usage numbers (RFC 4120, section 7.5.1).
 pub(crate) mod usages {
     pub(crate) const TIME: u32 = 1;
     pub(crate) const TICKET: u32 = 2;
@@ -45,7 +45,8 @@ pub(crate) mod usages {
     pub(crate) const AP_REP: u32 = 12;
 }
 
-/// A name or realm. Kerberos has strings of any bytes where ASN.1 has something else in mind.
+/// A `KerberosString`: a name component or realm. It is tagged `GeneralString`, but read as UTF-8 without that type's
+/// character set rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Text(pub(crate) String);
 
@@ -82,7 +83,7 @@ pub(crate) struct Name {
 }
 
 impl Name {
-    /// Together with its realm.
+    /// Combines this name with `realm` into a validated principal.
     pub(crate) fn principal(&self, realm: &Text) -> Result<Principal, Refused> {
         let parts = self.parts.iter().map(|part| part.0.clone()).collect();
         Principal::checked(parts, realm.0.clone())
@@ -100,7 +101,8 @@ pub(crate) struct Encrypted<'a> {
 }
 
 impl Encrypted<'_> {
-    /// Decrypts with a key that goes with it.
+    /// Decrypts the ciphertext with `key`, which must have the same encryption type. `what` names the message part in
+    /// errors.
     pub(crate) fn open(
         &self,
         key: &Key,
@@ -113,7 +115,7 @@ impl Encrypted<'_> {
     }
 }
 
-/// Encrypts a message and writes it with its type and key version.
+/// DER-encodes a message under its application tag and returns the ciphertext.
 pub(crate) fn sealed<T: EncodeValue + FixedTag>(
     key: &Key,
     usage: u32,
@@ -179,7 +181,7 @@ pub(crate) struct EncTicketPart<'a> {
 }
 
 impl EncTicketPart<'_> {
-    /// Whether the KDC has yet to make it valid: bit 7 of the first byte, counted from its highest.
+    /// Whether the ticket's INVALID flag (bit 7) is set, meaning that the KDC must validate the ticket before use.
     pub(crate) fn is_invalid(&self) -> bool {
         let first = self.flags.raw_bytes().first();
         first.is_some_and(|byte| byte & 1 != 0)
@@ -194,7 +196,7 @@ pub(crate) struct ApReq<'a> {
     pub(crate) kind: i32,
     #[asn1(context_specific = "2")]
     pub(crate) options: BitStringRef<'a>,
-    /// Under a tag of its own.
+    /// The ticket, still wrapped in its `[APPLICATION 1]` tag.
     #[asn1(context_specific = "3")]
     pub(crate) ticket: AnyRef<'a>,
     #[asn1(context_specific = "4")]
@@ -232,7 +234,7 @@ pub(crate) struct Authenticator<'a> {
 }
 
 impl Authenticator<'_> {
-    /// When it was made, since 1970.
+    /// Returns the authenticator's timestamp as the time since the Unix epoch.
     pub(crate) fn made_at(&self) -> Duration {
         let micros = u64::try_from(self.micros).unwrap_or(0);
         self.time.to_unix_duration() + Duration::from_micros(micros)
@@ -261,7 +263,7 @@ pub(crate) struct EncApRepPart<'a> {
     pub(crate) sequence: Option<i64>,
 }
 
-/// Reads a message under its own tag, and nothing behind it.
+/// DER-decodes a message with the given application tag. Trailing bytes are an error.
 pub(crate) fn decoded<'a, T: Decode<'a, Error = der::Error>>(
     tag: TagNumber,
     bytes: &'a [u8],
@@ -277,7 +279,7 @@ pub(crate) fn decoded<'a, T: Decode<'a, Error = der::Error>>(
     Ok(found.value)
 }
 
-/// Writes a message under its own tag.
+/// DER-encodes a message under the given application tag.
 pub(crate) fn encoded<T: EncodeValue + FixedTag>(tag: TagNumber, message: &T) -> Vec<u8> {
     let message = ApplicationRef {
         tag_number: tag,

@@ -1,8 +1,8 @@
-//! What a principal is called in ACLs: `zookeeper.security.auth_to_local`, in the words of Hadoop.
+//! Maps principals to ACL ids with the rules of `zookeeper.security.auth_to_local`, in Hadoop's syntax.
 //!
 //! ```text
-//! RULE:[2:$1@$0](hbase@EXAMPLE\.COM)s/.*/hbase/     two parts; if this text matches, this is replaced
-//! DEFAULT                                           a user of the default realm is called by the first part
+//! RULE:[2:$1@$0](hbase@EXAMPLE\.COM)s/.*/hbase/     for two components: format, match the regex, then substitute
+//! DEFAULT                                           a principal of the default realm maps to its first component
 //! ```
 
 use regex::{Captures, Regex};
@@ -10,7 +10,7 @@ use regex::{Captures, Regex};
 use crate::error::Refused;
 use crate::principal::Principal;
 
-/// Rules that are none.
+/// A syntax error in `auth_to_local` rules.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{why} in {rule:?}; write for example RULE:[1:$1@$0](.*@EXAMPLE\\.COM)s/@.*// DEFAULT")]
 pub struct BadRules {
@@ -18,7 +18,7 @@ pub struct BadRules {
     why: String,
 }
 
-/// How names are made.
+/// Parsed `auth_to_local` rules, which map principals to ACL ids.
 #[derive(Debug, Clone)]
 pub struct NameRules {
     text: String,
@@ -36,9 +36,9 @@ enum Rule {
 
 #[derive(Debug, Clone)]
 struct Made {
-    /// Principals of so many parts.
+    /// The number of components that a principal must have for the rule to apply.
     parts: usize,
-    /// Texts, and numbers of parts; 0 is the realm.
+    /// The format string, as literals and `$n` references to components. `$0` is the realm.
     format: Vec<Piece>,
     matches: Option<Regex>,
     replaces: Option<Replacement>,
@@ -57,7 +57,7 @@ struct Replacement {
     all: bool,
 }
 
-/// They are the same when they were read from the same.
+/// Compares the source text and options, because compiled regular expressions cannot be compared.
 impl PartialEq for NameRules {
     fn eq(&self, other: &Self) -> bool {
         let read_from = |rules: &Self| (rules.with_host, rules.with_realm);
@@ -70,10 +70,11 @@ impl PartialEq for NameRules {
 impl Eq for NameRules {}
 
 impl NameRules {
-    /// Reads the rules; principals of the default realm are those that `DEFAULT` means.
+    /// Parses `auth_to_local` rules. `DEFAULT` applies to principals of `default_realm`. `with_host` and `with_realm`
+    /// keep the host and the realm in the mapped name.
     ///
     /// # Errors
-    /// They are none.
+    /// Fails if a rule has invalid syntax.
     pub fn read(
         rules: &str,
         default_realm: &str,
@@ -99,11 +100,12 @@ impl NameRules {
         })
     }
 
-    /// What ACLs call it: what the first rule that applies makes of it, with host and realm unless these are taken
-    /// away. Without such a rule it is the whole principal.
+    /// Returns the ACL id of `principal`: the result of the first matching rule, plus host and realm if they are
+    /// configured to be kept. Falls back to the full principal if no rule matches, or if the result is empty or
+    /// contains `/` or `@`.
     ///
     /// # Errors
-    /// No ACL can name it.
+    /// Fails if the principal has more than two components.
     pub fn name(&self, principal: &Principal) -> Result<String, Refused> {
         if principal.parts.len() > 2 {
             return Err(Refused::Name);
@@ -161,7 +163,7 @@ fn filled<'a>(pieces: &'a [Piece], part: impl Fn(usize) -> Option<&'a str>) -> S
     pieces.collect()
 }
 
-/// Takes the first rule; why there is none.
+/// Parses the first rule of `text`, and returns the rule and the remaining text, or an error message.
 fn rule(text: &str) -> Result<(Rule, &str), String> {
     if let Some(rest) = text.strip_prefix("DEFAULT") {
         return Ok((Rule::Default, rest));
@@ -214,7 +216,8 @@ fn regex(text: &str) -> Result<Regex, String> {
     })
 }
 
-/// Splits at `$1` and the like, up to a number; a backslash may take the meaning from a sign.
+/// Splits a template into literals and references `$0` to `$max`. With `with_backslash`, a backslash escapes the next
+/// character.
 fn pieces(text: &str, max: usize, with_backslash: bool) -> Result<Vec<Piece>, String> {
     let mut out = Vec::new();
     let mut plain = String::new();
@@ -298,7 +301,7 @@ mod tests {
             [false, false],
             [(BOB, "coc"), (HBASE, HBASE), (OTHER, "coc")],
         );
-        // A name that could be taken for another one's is none.
+        // A result that contains `@` could impersonate another principal, so the full principal is used instead.
         check(
             "RULE:[1:$1@$0]",
             [false, false],

@@ -1,27 +1,27 @@
-//! Names of users and services.
+//! Kerberos principals: the names of users and services.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::error::Refused;
 
-/// `service/host@REALM` or `user@REALM`.
+/// A Kerberos principal, such as `service/host@REALM` or `user@REALM`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Principal {
-    /// The parts between slashes; at least one.
+    /// The slash-separated components before the `@`. There is at least one.
     pub parts: Vec<String>,
-    /// Behind the `@`.
+    /// The realm, which follows the `@`.
     pub realm: String,
 }
 
-/// A name that is none.
+/// The error for a string that is not a valid principal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a principal; write for example zookeeper/host.example.com@EXAMPLE.COM")]
 pub struct BadPrincipal(String);
 
 impl Principal {
-    /// Of what a message says. Whoever can choose parts with the signs that separate them could pass for somebody
-    /// else.
+    /// Builds a principal from untrusted components. Rejects empty components, control characters and the separators
+    /// `/` and `@`, which would allow impersonating another principal.
     pub(crate) fn checked(parts: Vec<String>, realm: String) -> Result<Self, Refused> {
         let is_plain = |part: &String| {
             !part.is_empty() && !part.contains(|c: char| "/@".contains(c) || c.is_control())
@@ -32,7 +32,7 @@ impl Principal {
         Ok(Self { parts, realm })
     }
 
-    /// The host of a service, where there is one.
+    /// Returns the second component, which is the host of a service principal.
     #[must_use]
     pub fn host(&self) -> Option<&str> {
         self.parts.get(1).map(String::as_str)

@@ -1,4 +1,4 @@
-//! Logins that were there, so that nobody who overheard one can use it again.
+//! The replay cache, which prevents an eavesdropper from reusing a captured authenticator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -9,25 +9,27 @@ use sha2::{Digest, Sha256};
 use crate::CLOCK_SKEW;
 use crate::error::Refused;
 
-/// Logins that are remembered at most; some 40 MB. All clients of a large cluster that come back at once are fewer.
+/// Maximum number of entries in the replay cache (about 40 MB). Enough for all clients of a large cluster to reconnect
+/// at once.
 const LOGINS_MAX: usize = 500_000;
 
-/// A login by the hash of its authenticator.
+/// The first 16 bytes of the SHA-256 hash of an encrypted authenticator.
 type Seen = [u8; 16];
 
-/// What was seen of late, until when it matters.
+/// Remembers each accepted authenticator for as long as its timestamp is within the allowed clock skew.
 #[derive(Debug, Default)]
 pub struct Replays(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
     seen: BTreeSet<Seen>,
-    /// By the second in which they are forgotten.
+    /// Authenticator hashes grouped by expiry time, in seconds since the Unix epoch.
     until: BTreeMap<u64, Vec<Seen>>,
 }
 
 impl Replays {
-    /// Remembers a login that was made at a time, since 1970, that is near enough to `now`.
+    /// Records an authenticator, and fails if it is a replay or the cache is full. The caller has checked that its
+    /// timestamp `made_at` is within the clock skew of `now`.
     pub(crate) fn note(
         &self,
         authenticator: &[u8],
@@ -62,7 +64,7 @@ impl Replays {
             return Err(Refused::TooMany);
         }
         known.seen.insert(seen);
-        // A second more than it could be used.
+        // Keep the entry slightly longer than the authenticator is valid, to allow for rounding to whole seconds.
         let until = (made_at + CLOCK_SKEW).as_secs() + 2;
         known.until.entry(until).or_default().push(seen);
         Ok(())
@@ -86,7 +88,7 @@ mod tests {
         let replayed = Err(Refused::Replayed("bob".to_owned()));
         assert_eq!(note(b"one", 1000, 1300), replayed);
         assert_eq!(note(b"three", 1300, 1300), Err(Refused::TooMany));
-        // Nobody could use the first one any more.
+        // The first authenticator has expired by now, which frees a cache entry.
         assert_eq!(note(b"three", 1303, 1303), Ok(()));
         assert_eq!(note(b"two", 1200, 1500), replayed);
     }

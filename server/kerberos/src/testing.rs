@@ -1,4 +1,4 @@
-//! What tests need on the other side: keytabs, and a KDC that gives out any ticket. Other crates have it with the
+//! Test helpers that build keytabs and issue arbitrary tickets in place of a KDC. Other crates enable them with the
 //! feature `made-up`.
 
 use std::time::Duration;
@@ -14,19 +14,19 @@ use crate::messages::{
 };
 use crate::principal::Principal;
 
-/// A service with its keys, and a client with a ticket for it.
+/// A test service with its keytab, and a client's ticket for that service.
 #[derive(Debug)]
 pub struct MadeUp {
-    /// Who the ticket is for.
+    /// The service principal that the ticket is for.
     pub service: Principal,
-    /// The file with its key.
+    /// The contents of a keytab file with the service's key.
     pub keytab: Vec<u8>,
-    /// The client's.
+    /// The client's ticket and session key.
     pub ticket: Credential,
 }
 
 impl MadeUp {
-    /// With a ticket that is good at this time since 1970.
+    /// Creates a fixture whose ticket is valid at `now`, the time since the Unix epoch.
     #[must_use]
     pub fn at(now: Duration) -> Self {
         let wish = Issued::new(Enctype::Aes256Sha1, now);
@@ -42,20 +42,20 @@ impl MadeUp {
         }
     }
 
-    /// What a client of good will writes into its authenticator.
+    /// Returns a valid plaintext authenticator for the fixture's client.
     #[must_use]
     pub fn authenticator(&self, now: Duration) -> Vec<u8> {
         initiator::authenticator(&self.ticket.client, now, 1)
     }
 
-    /// The first token of a client that writes anything there.
+    /// Builds an AP-REQ token around an arbitrary, possibly malformed, plaintext authenticator.
     #[must_use]
     pub fn first_token(&self, authenticator: &[u8]) -> Vec<u8> {
         initiator::request(&self.ticket, authenticator, [2; CONFOUNDER_LEN])
     }
 }
 
-/// Bytes from their digits.
+/// Decodes a hex string, ignoring whitespace.
 #[cfg(test)]
 pub(crate) fn hex(text: &str) -> Vec<u8> {
     let digits: Vec<char> = text.chars().filter(|c| !c.is_whitespace()).collect();
@@ -72,7 +72,7 @@ fn counted(text: &[u8]) -> Vec<u8> {
     [&len.to_be_bytes(), text].concat()
 }
 
-/// An entry of a keytab, without its length.
+/// Encodes a keytab entry without its length prefix.
 #[must_use]
 pub fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: &[u8]) -> Vec<u8> {
     let count = u16::try_from(principal.parts.len()).expect(SHORT);
@@ -89,7 +89,7 @@ pub fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: &[u8]) 
     out
 }
 
-/// A keytab of such entries.
+/// Builds a keytab file from entries that [`keytab_entry`] encoded.
 #[must_use]
 pub fn keytab(entries: &[Vec<u8>]) -> Vec<u8> {
     let mut out = vec![5, 2];
@@ -100,13 +100,13 @@ pub fn keytab(entries: &[Vec<u8>]) -> Vec<u8> {
     out
 }
 
-/// What a KDC writes into a ticket.
+/// The parameters of a ticket to issue in a test.
 pub(crate) struct Issued {
     pub(crate) client: Principal,
     pub(crate) enctype: Enctype,
-    /// The type that it names, which may be a lie.
+    /// The encryption type number written into the ticket, which may differ from the type actually used.
     pub(crate) enctype_said: i32,
-    /// Each byte of the service's key.
+    /// The byte that is repeated to form the service's key.
     pub(crate) service_key: u8,
     pub(crate) begins: Duration,
     pub(crate) ends: Duration,
@@ -114,7 +114,7 @@ pub(crate) struct Issued {
 }
 
 impl Issued {
-    /// A good one for bob.
+    /// Returns the parameters of a ticket for `bob@R` that is valid at `now`.
     pub(crate) fn new(enctype: Enctype, now: Duration) -> Self {
         Self {
             client: "bob@R".parse().expect("a name"),
@@ -128,7 +128,7 @@ impl Issued {
     }
 }
 
-/// Gives it out.
+/// Issues a ticket for `zookeeper/h@R`, as a KDC would.
 pub(crate) fn issued(wish: &Issued) -> Credential {
     let key = |byte| {
         let bytes = vec![byte; wish.enctype.key_len()];

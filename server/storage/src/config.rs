@@ -7,16 +7,16 @@ use zk_wire::Sid;
 /// Apache's default of `snapshotSizeFactor`.
 pub const DIFF_FACTOR: f64 = 0.33;
 
-/// Where to keep what, and for whom.
+/// Locations, ownership and policies of a server's data and log directories.
 #[derive(Debug, Clone)]
 pub struct StorageConfig {
-    /// `dataDir`: snapshots, epochs, identity.
+    /// The directory for snapshots, epoch files and the identity file (`dataDir`).
     pub data_dir: PathBuf,
-    /// `dataLogDir`: the transaction log; may be the same.
+    /// The directory for the transaction log (`dataLogDir`). May equal `data_dir`.
     pub log_dir: PathBuf,
     /// Log files grow by this many bytes at a time; 0 turns preallocation off.
     pub prealloc_bytes: u64,
-    /// How many snapshots a purge keeps, at least 1.
+    /// Number of snapshots that a purge keeps. At least one is always kept.
     pub snap_retain: usize,
     /// The ensemble that the directory must belong to; `None` skips the check.
     pub ensemble_id: Option<String>,
@@ -24,20 +24,20 @@ pub struct StorageConfig {
     pub server_id: Option<Sid>,
     /// Create missing directories (`zookeeper.datadir.autocreate`).
     pub autocreate: bool,
-    /// A learner gets what the log has rather than a snapshot, as long as that is at most this part
-    /// of the newest snapshot's size (`zookeeper.snapshotSizeFactor`); `None`: always a snapshot.
+    /// Maximum size of a DIFF read from the log, as a fraction of the newest snapshot's size
+    /// (`zookeeper.snapshotSizeFactor`). A learner that needs more gets a snapshot. `None` disables DIFFs from the log.
     pub diff_factor: Option<f64>,
-    /// Start from a log that has every transaction from the first on when there is no snapshot
-    /// (`zookeeper.snapshot.trust.empty`).
+    /// Allow recovery without a snapshot if the log starts at the first transaction (`zookeeper.snapshot.trust.empty`).
     pub trust_log_alone: bool,
-    /// No other server has a vote: epochs that cannot be right are no reason to stop.
+    /// Whether no other server has a vote. If so, recovery tolerates invalid or inconsistent epoch files.
     pub alone: bool,
-    /// Trust an empty directory without the file `initialize` (`zookeeper.db.autocreate`).
+    /// Treat an empty directory as a new server rather than as data loss, even without an `initialize` file
+    /// (`zookeeper.db.autocreate`).
     pub db_autocreate: bool,
 }
 
 impl StorageConfig {
-    /// Apache's defaults, everything in one directory.
+    /// Returns Apache's defaults, with the log and the snapshots in the same directory.
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         let data_dir = data_dir.into();

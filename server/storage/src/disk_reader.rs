@@ -1,10 +1,9 @@
-//! Reads what the disk holds of a file, past the memory of the system.
+//! Reads a file with direct I/O, bypassing the page cache.
 //!
-//! When a write to the disk fails, fsync says so once, and Linux then takes the pages for clean: whoever
-//! reads the file gets what was to be written, until the memory is needed for something else or the
-//! machine restarts. Writing the same bytes again does not help either: ext4 forgets that the blocks were
-//! never written, and they read as zeros after a restart, though the second fsync succeeded. So what may be
-//! promised is read with `O_DIRECT`.
+//! When writeback fails, fsync reports the error once, and Linux then marks the pages clean. Cached reads keep
+//! returning the unwritten data until the pages are evicted or the machine restarts. Rewriting the same bytes does not
+//! help: on ext4 the blocks read as zeros after a restart, even though the second fsync succeeded. So recovery uses
+//! `O_DIRECT` to read log records that the server may go on to acknowledge.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -13,28 +12,29 @@ use std::path::Path;
 
 use rustix::io::{pread, retry_on_intr};
 
-/// Offsets, lengths and places in memory are multiples of this: enough for every usual disk.
+/// Alignment of file offsets, lengths and buffer addresses for direct I/O. Sufficient for all common disks.
 const UNIT: usize = 4096;
-/// Bytes of one read.
+/// Bytes requested by each read from the disk.
 const CHUNK_LEN: usize = 256 * UNIT;
 
-/// A file that is read from the disk.
+/// A sequential file reader that bypasses the page cache.
 #[derive(Debug)]
 pub struct DiskReader {
     file: File,
-    /// Longer than a chunk, so that an aligned one fits in.
+    /// The read buffer, oversized so that it contains an aligned chunk of `CHUNK_LEN` bytes.
     room: Vec<u8>,
-    /// Where the aligned chunk begins in it.
+    /// The index in `buffer` at which the aligned chunk starts.
     aligned: usize,
-    /// What of it was read and not given out.
+    /// The range of `buffer` that was read from disk but not yet returned to the caller.
     ready: Range<usize>,
-    /// Where the next read of the disk begins.
+    /// The file offset of the next disk read.
     next: u64,
     ended: bool,
 }
 
 impl DiskReader {
-    /// Opens a file; `None` where the file system has no such reads, as those in memory.
+    /// Opens a file for direct reads from `offset`. Returns `None` if the file system does not support direct I/O, as
+    /// with in-memory file systems.
     pub(crate) fn open(path: &Path, offset: u64) -> io::Result<Option<Self>> {
         match Self::begin(path, offset) {
             Err(e) if has_none(&e) => Ok(None),
@@ -65,7 +65,7 @@ impl DiskReader {
         let chunk = self.aligned..self.aligned + CHUNK_LEN;
         let chunk = self.room.get_mut(chunk).unwrap_or_default();
         let got = retry_on_intr(|| pread(&self.file, &mut *chunk, self.next))?;
-        // Only the end of a file stands inside of a unit.
+        // An empty or unaligned read happens only at the end of the file.
         self.ended = got == 0 || got % UNIT != 0;
         self.next += got as u64;
         self.ready = self.aligned..self.aligned + got;
@@ -80,7 +80,7 @@ fn open_uncached(path: &Path) -> io::Result<File> {
     Ok(retry_on_intr(|| open(path, flags, Mode::empty()))?.into())
 }
 
-/// `F_NOCACHE` is the closest that macOS has: it still returns pages that are cached already.
+/// macOS has no `O_DIRECT`. `F_NOCACHE` is the closest equivalent, but still returns pages that are already cached.
 #[cfg(target_os = "macos")]
 fn open_uncached(path: &Path) -> io::Result<File> {
     let file = File::open(path)?;
@@ -88,7 +88,7 @@ fn open_uncached(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// How a file system says that it cannot read so.
+/// Whether the error means that the file system does not support direct I/O.
 fn has_none(error: &io::Error) -> bool {
     let known = [rustix::io::Errno::INVAL, rustix::io::Errno::OPNOTSUPP];
     known
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn any_part_of_any_length_is_read_as_through_the_memory() {
-        // Beside the program of the tests, as /tmp may be in memory, where there is no disk to read.
+        // Use the test binary's directory, because /tmp may be an in-memory file system without direct I/O.
         let program = std::env::current_exe().unwrap();
         let dir = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
         let path = dir.path().join("file");
@@ -134,7 +134,7 @@ mod tests {
             std::fs::write(&path, &content).unwrap();
             for offset in [0, 1, 511, UNIT, UNIT + 9, CHUNK_LEN - 1, len, len + UNIT] {
                 let mut reader = DiskReader::open(&path, offset as u64).unwrap().unwrap();
-                // Some file systems would refuse the next, unaligned read.
+                // The reader must stop after a short read: some file systems would reject a further, unaligned read.
                 assert!(reader.ended || len != UNIT + 1, "from {offset}");
                 let mut found = Vec::new();
                 reader.read_to_end(&mut found).unwrap();

@@ -1,4 +1,4 @@
-//! Write, fsync, rename, fsync the directory: the sequences that survive a power loss, only here.
+//! Crash-safe file operations, built on the sequence write, fsync, rename, fsync the directory.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
 
-/// Replaces a small file: afterwards the new content is durable, before it the old one is.
+/// Atomically and durably replaces a small file. A crash leaves either the old or the new content.
 pub(crate) fn replace<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let tmp = tmp_path(path);
     let mut file = fs.create(&tmp).on("create", &tmp)?;
@@ -15,13 +15,13 @@ pub(crate) fn replace<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), 
     publish(fs, &tmp, path)
 }
 
-/// Renames a synced file to its final name, durably.
+/// Renames an already synced file to its final name and fsyncs the directory.
 pub(crate) fn publish<F: Fs>(fs: &F, tmp: &Path, path: &Path) -> Result<(), StorageError> {
     fs.rename(tmp, path).on("rename", tmp)?;
     sync_parent(fs, path)
 }
 
-/// Makes the name of a file durable.
+/// Fsyncs the parent directory, which makes the directory entry of `path` durable.
 pub(crate) fn sync_parent<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
     match path.parent() {
         Some(dir) if dir.as_os_str().is_empty() => fs.sync_dir(Path::new(".")).on("sync", path),
@@ -30,12 +30,13 @@ pub(crate) fn sync_parent<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError
     }
 }
 
-/// Removes a file that may be gone already; not durable yet.
+/// Removes a file if it exists. The removal is not durable until the directory is synced.
 pub(crate) fn remove<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
     gone(fs.remove(path), path)
 }
 
-/// The same for a file that may be large.
+/// Removes a possibly large file if it exists; its space may be freed later. Does not guarantee that the removal is
+/// durable.
 pub(crate) fn remove_large<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
     gone(fs.remove_large(path), path)
 }
@@ -59,7 +60,7 @@ pub(crate) fn create_dirs<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError>
     sync_parent(fs, dir)
 }
 
-/// Reads a small file; `None` when there is none. More than `max` bytes are an error.
+/// Reads a small file, or returns `None` if it does not exist. A file longer than `max` bytes counts as corrupt.
 pub(crate) fn read_bytes<F: Fs>(
     fs: &F,
     path: &Path,
@@ -80,7 +81,8 @@ pub(crate) fn read_bytes<F: Fs>(
     Ok(Some(raw))
 }
 
-/// The same with a text that servers write: whatever they do not write is damage.
+/// Reads a small text file, or returns `None` if it does not exist. Invalid UTF-8 or more than `max` bytes counts as
+/// corrupt.
 pub(crate) fn read_small<F: Fs>(
     fs: &F,
     path: &Path,

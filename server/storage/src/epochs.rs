@@ -1,7 +1,8 @@
-//! The files `acceptedEpoch` and `currentEpoch`: decimal, no line end, beside the snapshots.
+//! The files `acceptedEpoch` and `currentEpoch`, stored beside the snapshots. Each holds a decimal number without a
+//! newline.
 //!
-//! Rules of `QuorumPeer.loadDataBase`, with one more way to heal: a server that logged transactions
-//! of the epoch that it had accepted and crashed before it wrote `currentEpoch` is in that epoch.
+//! Loading follows Apache's `QuorumPeer.loadDataBase`, with one more recoverable case: if a server logged transactions
+//! of an accepted epoch and crashed before writing `currentEpoch`, that epoch becomes its current epoch.
 
 use std::path::Path;
 
@@ -15,7 +16,7 @@ pub(crate) const ACCEPTED: &str = "acceptedEpoch";
 pub(crate) const CURRENT: &str = "currentEpoch";
 const LEN_MAX: u64 = 64;
 
-/// Writes one of the two, durably.
+/// Durably writes the epoch file `name` (`acceptedEpoch` or `currentEpoch`).
 pub(crate) fn write<F: Fs>(
     fs: &F,
     dir: &Path,
@@ -25,7 +26,8 @@ pub(crate) fn write<F: Fs>(
     durable::replace(fs, &dir.join(name), epoch.to_string().as_bytes())
 }
 
-/// Reads both, given the last zxid of the directory: (accepted, current).
+/// Returns the accepted and the current epoch, after checking them against each other and against `last`, the last zxid
+/// on disk.
 pub(crate) fn load<F: Fs>(
     fs: &F,
     dir: &Path,
@@ -35,7 +37,8 @@ pub(crate) fn load<F: Fs>(
     let accepted = read(fs, dir, ACCEPTED)?;
     let current = read(fs, dir, CURRENT)?;
     if accepted.is_none() && current.is_some() {
-        // It is always written first: a promise that may be later than anything else here is lost.
+        // `acceptedEpoch` is always written before `currentEpoch`, so it was lost. It may have held a later epoch than
+        // any other file.
         return Err(StorageError::Missing {
             path: dir.join(ACCEPTED),
             why: format!(
@@ -74,8 +77,8 @@ pub(crate) fn load<F: Fs>(
     Ok((accepted, current))
 }
 
-/// The same where no other server has a vote: what is wrong with the files is no reason to stop, since
-/// nobody else was promised anything.
+/// Loads the accepted and the current epoch of the only voter. Damaged files are tolerated by using the highest known
+/// epochs, because no other server relies on this server's promises.
 pub(crate) fn load_alone<F: Fs>(
     fs: &F,
     dir: &Path,
@@ -95,7 +98,7 @@ pub(crate) fn load_alone<F: Fs>(
     Ok((accepted, current))
 }
 
-/// Reads one of the two.
+/// Reads the epoch file `name`, or returns `None` if it does not exist.
 pub(crate) fn read<F: Fs>(fs: &F, dir: &Path, name: &str) -> Result<Option<Epoch>, StorageError> {
     let file = dir.join(name);
     let Some(text) = durable::read_small(fs, &file, LEN_MAX)? else {

@@ -1,49 +1,49 @@
-//! What can go wrong between this crate and its directory.
+//! Errors of storage operations.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-/// Why an operation on the data directory failed.
+/// The reason why an operation on the data directory failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The operating system refused; nothing more may be done with this [`crate::Storage`].
+    /// A system call failed. After a failed write, the [`crate::Storage`] must not be used again.
     #[error("cannot {op} {}: {source}; {}", path.display(), remedy(source))]
     Io {
-        /// On what.
+        /// The file or directory that the operation failed on.
         path: PathBuf,
-        /// Doing what.
+        /// The failed operation, as a verb such as "write" or "sync".
         op: &'static str,
-        /// The system's reason.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// A file holds what no server can have written, or lacks what it must hold. Nothing was changed.
+    /// A file is corrupt or incomplete. Nothing on disk was changed.
     #[error("{} is damaged at offset {offset}: {why}", file.display())]
     Corrupt {
-        /// Path of the file.
+        /// The corrupt file.
         file: PathBuf,
-        /// Where in it.
+        /// The byte offset of the corruption in the file.
         offset: u64,
-        /// In which way.
+        /// A description of the corruption.
         why: String,
     },
-    /// Something that must be there is not. Nothing was changed.
+    /// A required file or directory is missing. Nothing on disk was changed.
     #[error("{} is missing: {why}", path.display())]
     Missing {
-        /// Path of the file or directory.
+        /// The missing file or directory.
         path: PathBuf,
-        /// Why it is needed, and what to do.
+        /// An explanation of why the missing path is required, or how to fix the problem.
         why: String,
     },
-    /// A data file lies in the wrong one of the two directories. Nothing was changed.
+    /// A log file is in `dataDir`, or a snapshot is in `dataLogDir`. Nothing on disk was changed.
     #[error(
         "{} is in the wrong directory: {why}", file.display()
     )]
     Misplaced {
-        /// Path of the file.
+        /// The misplaced file.
         file: PathBuf,
-        /// Where it should be.
+        /// A remedy that names the correct directory.
         why: String,
     },
     /// The directory belongs to another ensemble or server. Nothing was changed.
@@ -53,59 +53,60 @@ pub enum StorageError {
         file.display()
     )]
     Identity {
-        /// The identity file.
+        /// The path of the `quorate.identity` file.
         file: PathBuf,
-        /// `ensemble` or `server`.
+        /// The id that differs: `ensemble` or `server`.
         what: &'static str,
-        /// What the file says.
+        /// The id in the identity file.
         found: String,
-        /// What the configuration says.
+        /// The id in the configuration.
         configured: String,
     },
-    /// Another process uses the directory. Nothing was changed.
+    /// Another process holds the lock on the directory. No data was changed.
     #[error("{} is in use by another process", path.display())]
     Locked {
-        /// Which directory.
+        /// The locked directory.
         path: PathBuf,
     },
-    /// An epoch file cannot be right. Nothing was changed.
+    /// An epoch file is unparsable, or inconsistent with the other epoch file or the log. Nothing on disk was changed.
     #[error("{}: {why}", file.display())]
     Epochs {
-        /// Path of the file.
+        /// The invalid epoch file.
         file: PathBuf,
-        /// In which way.
+        /// A description of what is wrong with the epoch.
         why: String,
     },
-    /// The history here is not that of the others. Nothing was changed.
+    /// The directory is marked as having diverged from the data of a quorum. Nothing on disk was changed.
     #[error(
         "the data in this directory differs from that of a quorum, as {} says; to start with this data all \
          the same, remove that file",
         file.display()
     )]
     Outvoted {
-        /// The file that says so.
+        /// The path of the marker file `quorate.outvoted`.
         file: PathBuf,
     },
-    /// The settings make no sense.
+    /// The storage settings are invalid, or a transaction's size is outside the limits of the log.
     #[error("storage settings: {0}")]
     Config(String),
-    /// The caller appends something that does not follow what is in the log.
+    /// The appended transaction does not directly follow the last one in the log.
     #[error("{zxid} cannot be logged after {last}")]
     OutOfOrder {
-        /// What was to be appended.
+        /// The zxid of the rejected transaction.
         zxid: Zxid,
-        /// The end of the log.
+        /// The last zxid in the log.
         last: Zxid,
     },
-    /// [`crate::Storage::recover`] must come first.
+    /// The operation requires a successful [`crate::Storage::recover`] first.
     #[error("the directory was not recovered yet")]
     NotRecovered,
-    /// An earlier write or fsync failed: what the disk holds is unknown until the next start.
+    /// An earlier write or fsync failed, so the contents of the disk are unknown until the process restarts and
+    /// recovers.
     #[error("an earlier write failed; the process must restart")]
     Poisoned,
 }
 
-/// What a person can do about an error of the system.
+/// Returns advice for the administrator on how to fix an I/O error.
 fn remedy(error: &io::Error) -> &'static str {
     let is = |kinds: [io::ErrorKind; 2]| kinds.contains(&error.kind());
     if is([io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded]) {
@@ -116,7 +117,8 @@ fn remedy(error: &io::Error) -> &'static str {
     ]) {
         "make the directory writable for this server"
     } else if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
-        // Some kernels refuse to read blocks whose write failed until then, although the disk works again.
+        // Some kernels fail reads of blocks whose write failed until the volume is remounted, even if the disk works
+        // again.
         "check the disk, then start the server again; if the error stays, unmount and mount the volume"
     } else {
         "check the disk, then start the server again"
@@ -124,8 +126,8 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 impl StorageError {
-    /// Whether what the directory holds is bad, or not what others have, rather than the disk or the settings: a
-    /// leader's state could replace it ([`crate::Storage::go_on_without`]).
+    /// Whether the stored data is corrupt, missing or diverged, as opposed to an I/O or configuration error. A snapshot
+    /// from the leader can repair such damage; see [`crate::Storage::continue_without_data`].
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(
@@ -137,12 +139,12 @@ impl StorageError {
         )
     }
 
-    /// Whether trying with an older file could help: the content is bad, the disk works.
+    /// Whether a file's content is corrupt while the disk works, so that falling back to an older file could help.
     pub(crate) fn is_content(&self) -> bool {
         matches!(self, Self::Corrupt { .. })
     }
 
-    /// Adds to damage why it counts.
+    /// Appends `reason` to the message of a `Corrupt` error. Other errors are returned unchanged.
     pub(crate) fn because(mut self, reason: &str) -> Self {
         if let Self::Corrupt { why, .. } = &mut self {
             why.push_str("; ");
@@ -160,7 +162,7 @@ impl StorageError {
     }
 }
 
-/// Adds path and operation to an error of the system.
+/// Converts an I/O error to a `StorageError` that names the operation and the path.
 pub(crate) trait IoContext<T> {
     fn on(self, op: &'static str, path: &Path) -> Result<T, StorageError>;
 }

@@ -1,4 +1,4 @@
-//! What lies in the two directories, by name.
+//! Lists the log files and snapshots in the data and log directories by their file names.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::recovery::Dirs;
 use crate::snapshot::format::{self as snap_format, SnapshotName};
 use crate::txnlog::format as log_format;
 
-/// Log files, oldest first.
+/// Lists the log files in `dir` by their first zxid, oldest first.
 pub(crate) fn logs<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<Zxid>, StorageError> {
     let names = fs.list(dir).on("list", dir)?;
     let mut logs: Vec<_> = names
@@ -21,7 +21,7 @@ pub(crate) fn logs<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<Zxid>, StorageError>
     Ok(logs)
 }
 
-/// Snapshots, newest first.
+/// Lists the snapshots in `dir`, newest first.
 pub(crate) fn snapshots<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<SnapshotName>, StorageError> {
     let names = fs.list(dir).on("list", dir)?;
     let mut snapshots: Vec<_> = names
@@ -32,7 +32,8 @@ pub(crate) fn snapshots<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<SnapshotName>, 
     Ok(snapshots)
 }
 
-/// Refuses data files in the wrong directory, which both servers would overlook.
+/// Fails if a log file is in the snapshot directory or vice versa, where the recovery of both Quorate and Apache would
+/// miss it.
 pub(crate) fn check_separate<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     let names = |dir: &Path| match fs.is_dir(dir).on("access", dir)? {
         true => fs.list(dir).on("list", dir),

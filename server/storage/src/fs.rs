@@ -1,8 +1,8 @@
-//! The few calls to a file system that storage needs, and the real one.
+//! The file system abstraction of the storage layer, and its implementation on the operating system.
 //!
-//! Everything goes through [`Fs`], so that a simulated disk can lose or tear whatever was not
-//! synced. Each call says what it makes durable; what it does not name may be gone, or be there in
-//! part, after a power loss. A crash of the process alone loses nothing that was written.
+//! Storage does its I/O through [`Fs`], so that a simulated disk can lose or tear unsynced writes. Each method
+//! documents what it makes durable. After a power loss, anything else may be missing or partly written. A process crash
+//! alone loses no completed write.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -13,127 +13,128 @@ use rustix::fs::{Access, FlockOperation};
 
 use crate::disk_reader::DiskReader;
 
-/// A file system.
+/// The file system operations that storage needs, with explicit durability guarantees.
 pub trait Fs: Clone + Send + 'static {
     /// A file open for writing.
     type File: FsFile;
-    /// A file open for reading from front to back.
+    /// A file open for sequential reading.
     type Reader: Read + Send + 'static;
-    /// An advisory lock; dropping it gives it back.
+    /// An advisory lock, released on drop.
     type Lock: Send;
 
-    /// Creates an empty file, or empties an existing one, for writing.
+    /// Creates or truncates a file and opens it for writing.
     ///
-    /// Durable: the content after [`FsFile::sync`], the name after [`Fs::sync_dir`] of its parent.
+    /// The content is durable after [`FsFile::sync`], and the name after [`Fs::sync_dir`] of the parent directory.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
 
-    /// Opens an existing file for writing and changes nothing.
+    /// Opens an existing file for writing, without truncating it.
     ///
     /// # Errors
-    /// The system's; `NotFound` when there is none.
+    /// Fails on an I/O error, or with `NotFound` if the file does not exist.
     fn open_write(&self, path: &Path) -> io::Result<Self::File>;
 
-    /// Opens a file for reading, starting at `offset` (past the end: nothing to read).
+    /// Opens a file for reading from `offset`. An offset past the end gives an empty reader.
     ///
     /// # Errors
-    /// The system's; `NotFound` when there is none.
+    /// Fails on an I/O error, or with `NotFound` if the file does not exist.
     fn open_read(&self, path: &Path, offset: u64) -> io::Result<Self::Reader>;
 
-    /// The same, but what the disk itself holds, where the two can differ: after an fsync that failed the
-    /// system shows what the disk never got.
+    /// Like [`Fs::open_read`], but bypasses the page cache where possible. After a failed fsync, the cache can hold
+    /// data that never reached the disk.
     ///
     /// # Errors
-    /// The system's; `NotFound` when there is none.
+    /// Fails on an I/O error, or with `NotFound` if the file does not exist.
     fn open_read_disk(&self, path: &Path, offset: u64) -> io::Result<Self::Reader> {
         self.open_read(path, offset)
     }
 
-    /// Length in bytes; `None` when there is no such file.
+    /// Returns the length of a file in bytes, or `None` if it does not exist.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn len(&self, path: &Path) -> io::Result<Option<u64>>;
 
-    /// Names of the plain files in a directory, in any order.
+    /// Returns the names of the files in a directory, in any order. Subdirectories are omitted.
     ///
     /// # Errors
-    /// The system's; `NotFound` when there is no such directory.
+    /// Fails on an I/O error, or with `NotFound` if the directory does not exist.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Gives a file another name in the same directory and replaces what has that name: atomic, at a
-    /// power loss as well. Durable after [`Fs::sync_dir`].
+    /// Renames a file within one file system, replacing any file at `to`. The rename is atomic even across a power
+    /// loss, and durable after [`Fs::sync_dir`].
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file. Durable after [`Fs::sync_dir`].
+    /// Removes a file. The removal is durable after [`Fs::sync_dir`].
     ///
     /// # Errors
-    /// The system's; `NotFound` when there is none.
+    /// Fails on an I/O error, or with `NotFound` if the file does not exist.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// The same for a file that may be large: its space may become free later.
+    /// Like [`Fs::remove`], but for a possibly large file, whose space may be freed in the background.
     ///
     /// # Errors
-    /// As [`Fs::remove`].
+    /// Fails on an I/O error, or with `NotFound` if the file does not exist.
     fn remove_large(&self, path: &Path) -> io::Result<()> {
         self.remove(path)
     }
 
-    /// Whether a directory of this name exists.
+    /// Whether `path` is an existing directory.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn is_dir(&self, path: &Path) -> io::Result<bool>;
 
-    /// Creates one directory in an existing one. Durable after [`Fs::sync_dir`] of the parent.
+    /// Creates a directory whose parent exists. Durable after [`Fs::sync_dir`] of the parent.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes every create, rename and remove done in the directory so far durable.
+    /// Fsyncs a directory, which makes all earlier creates, renames and removals in it durable.
     ///
     /// # Errors
-    /// The system's; the state on disk is unknown then.
+    /// Fails on an I/O error, after which the state on disk is unknown.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Fails when this process may not write to the directory; changes nothing.
+    /// Checks that this process may write to the directory, without modifying it.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the directory is not writable or cannot be accessed.
     fn check_writable(&self, dir: &Path) -> io::Result<()>;
 
-    /// Takes an advisory lock on a directory; `None` when another holder has it. Leaves no file.
+    /// Takes an exclusive advisory lock on a directory, without creating a lock file. Returns `None` if it is already
+    /// locked.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn lock_dir(&self, dir: &Path) -> io::Result<Option<Self::Lock>>;
 }
 
 /// A file open for writing.
 pub trait FsFile: Send {
-    /// Writes all of `bytes` at `offset`; a gap before it reads as zeros. Durable after
-    /// [`FsFile::sync`]; before, any part of it may be there after a power loss.
+    /// Writes all of `bytes` at `offset`. A gap before `offset` reads as zeros. Until [`FsFile::sync`], a power loss
+    /// may keep any part of the write.
     ///
     /// # Errors
-    /// The system's; part of it may be written.
+    /// Fails on an I/O error, possibly after a partial write.
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Cuts the file, or extends it with zeros. Durable after [`FsFile::sync`].
+    /// Truncates the file, or extends it with zeros. Durable after [`FsFile::sync`].
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
 
-    /// fdatasync: makes content and length durable, not the name.
+    /// Makes the file's content and length durable (fdatasync), but not its directory entry.
     ///
     /// # Errors
-    /// The system's; what the disk holds is unknown then, and trying again proves nothing.
+    /// Fails on an I/O error. The content on disk is then unknown, even if a retry succeeds.
     fn sync(&mut self) -> io::Result<()>;
 }
 
@@ -144,9 +145,9 @@ pub struct StdFs;
 /// A file of the operating system, open for reading.
 #[derive(Debug)]
 pub enum StdReader {
-    /// Through the memory of the system.
+    /// Reads through the page cache.
     Memory(File),
-    /// From the disk.
+    /// Reads with direct I/O, bypassing the page cache.
     Disk(DiskReader),
 }
 
@@ -211,7 +212,7 @@ impl Fs for StdFs {
         let mut names = Vec::new();
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
-            // A name that is not UTF-8 is none of ours.
+            // Skip names that are not UTF-8: storage never creates such files.
             if let (false, Ok(name)) =
                 (entry.file_type()?.is_dir(), entry.file_name().into_string())
             {

@@ -1,7 +1,7 @@
-//! Whose directory this is: `quorate.identity` beside `version-2`.
+//! The file `quorate.identity`, beside `version-2`, which records the ensemble and server that own a data directory.
 //!
-//! A directory mounted at the wrong server would make two members vote with one memory, or bring
-//! the past of one ensemble into another; both are refused before anything is touched.
+//! A directory mounted on the wrong server would let two members vote with the same persistent state, or bring one
+//! ensemble's history into another. Both are rejected before anything is modified.
 
 use std::path::{Path, PathBuf};
 
@@ -13,13 +13,13 @@ use crate::fs::Fs;
 
 const FILE: &str = "quorate.identity";
 const LEN_MAX: u64 = 4096;
-/// The id of this server, in the same directory.
+/// Apache's file with the server id, in the data directory. Used here only in error messages.
 const MY_ID: &str = "myid";
-/// What to do about a file that says nothing.
+/// Advice that is appended to the error for a corrupt identity file.
 const REMEDY: &str = "restore the lines ensemble=<id> and server=<id>, or remove the file if you are sure \
                       that this directory belongs to this server";
 
-/// What the file says.
+/// The ensemble and server ids of a data directory, from the identity file or the configuration.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Identity {
     ensemble: Option<String>,
@@ -27,7 +27,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// What the configuration says.
+    /// Builds the expected identity from the configuration, and validates the ensemble id.
     pub(crate) fn configured(
         ensemble: Option<&str>,
         server: Option<Sid>,
@@ -45,7 +45,8 @@ impl Identity {
         })
     }
 
-    /// Compares with the file; true when there is none. Changes nothing.
+    /// Fails if the identity file names another ensemble or server. Returns true if the file does not exist yet.
+    /// Read-only.
     pub(crate) fn check<F: Fs>(&self, fs: &F, data_dir: &Path) -> Result<bool, StorageError> {
         let file = path(data_dir);
         let found = durable::read_small(fs, &file, LEN_MAX)
@@ -77,7 +78,7 @@ impl Identity {
         Ok(false)
     }
 
-    /// Writes the file, when there is an ensemble id to write.
+    /// Durably writes the identity file. Does nothing if no ensemble id is configured.
     pub(crate) fn write<F: Fs>(&self, fs: &F, data_dir: &Path) -> Result<(), StorageError> {
         let Some(ensemble) = &self.ensemble else {
             return Ok(());
@@ -102,7 +103,7 @@ impl Identity {
                         .map_err(|_| bad("the server id is not a number"))?;
                     out.server = Some(Sid(id));
                 }
-                // Lines of later versions.
+                // Ignore unknown keys, which later versions may add.
                 Some(_) => {}
                 None if line.trim().is_empty() => {}
                 None => return Err(bad("a line does not have the form key=value")),

@@ -1,9 +1,9 @@
-//! Looks at files and directories for people: read only, whatever state they are in.
+//! Read-only inspection of logs, snapshots and data directories, including damaged ones.
 //!
-//! What is found is judged by the very code that recovery uses; only [`RawLog`] goes on where that
-//! would stop, so that a tool can show what stands behind a damaged record.
+//! Files are validated by the same code that recovery uses. Only [`RawLog`] continues where recovery would stop, so
+//! that a tool can show the records after a damaged one.
 //!
-//! What is left out: any repair in place. A tool writes what it mends to a new file.
+//! Nothing is repaired in place: a repair tool writes a new file.
 
 mod log;
 mod replay;
@@ -25,20 +25,20 @@ pub use log::{LogEnd, RawLog, RawRecord, decode_log, encode_record, file_header,
 pub use replay::{Replayed, has_data, replay, snapshots, transactions, version_dir, zxid_in_name};
 pub use survey::{LogFile, SnapshotFile, Survey, survey};
 
-/// What stands behind the tree of a snapshot.
+/// The optional sections that follow the tree in a snapshot file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SnapshotEnd {
-    /// zxid and digest of the last transaction that is in the tree.
+    /// The zxid of the last transaction in the tree, and the tree digest at that zxid.
     pub digest: Option<(Zxid, u64)>,
-    /// The last transaction at the end of the dump.
+    /// The last processed zxid at the time when the snapshot was finished.
     pub last_zxid: Option<Zxid>,
 }
 
-/// Reads a snapshot and gives its items in order, each with its offset. They may only be trusted
-/// after success.
+/// Reads a snapshot file and passes each item, with its offset, to `item`. The checksums come last, so the items are
+/// valid only if the call succeeds.
 ///
 /// # Errors
-/// A file that cannot be read or is damaged, or what `item` says is wrong.
+/// Fails if the file is unreadable or corrupt, or if `item` returns an error.
 pub fn read_snapshot(
     path: &Path,
     item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
@@ -46,10 +46,11 @@ pub fn read_snapshot(
     Ok(reader::read_at(&StdFs, path, compression_of(path), item)?.into())
 }
 
-/// The same from a stream of `len` bytes with the name `path`. A compressed one is opened twice.
+/// Like [`read_snapshot`], but reads a stream of `len` bytes. The file name in `path` determines the compression.
+/// `open` is called twice for a compressed snapshot.
 ///
 /// # Errors
-/// As [`read_snapshot`].
+/// Fails if the stream is unreadable or corrupt, or if `item` returns an error.
 pub fn read_snapshot_stream<R: Read>(
     path: &Path,
     len: u64,

@@ -1,9 +1,9 @@
-//! Replaces everything by a snapshot that a leader sent, in one step that no crash can halve.
+//! Atomically replaces all snapshots and logs with a snapshot from the leader (SNAP).
 //!
-//! Old log files must not stay: a record behind the new snapshot's zxid may be of a branch of the
-//! history that was given up. Neither may they go first. So a marker file commits the step: the new
-//! snapshot is durable under a temporary name, then the marker is; from then on only the new state
-//! counts, and whatever is left to rename and to remove is done by the next recovery.
+//! The old log files must not survive, because records after the new snapshot's zxid may belong to an abandoned branch
+//! of the history. They cannot be removed first either, because a crash would then lose data. So a marker file is the
+//! commit point: the snapshot is made durable under a temporary name, and then the marker is written. From then on only
+//! the new snapshot counts. After a crash, recovery finishes the remaining renames and removals.
 
 use std::path::{Path, PathBuf};
 
@@ -22,30 +22,31 @@ use crate::snapshot::writer::{self, Sections};
 const MARKER: &str = "quorate.install";
 const TMP: &str = "quorate-install.tmp";
 const MARKER_LEN_MAX: u64 = 64;
-/// Begins the name of the directory that gets damaged files; the zxid that the server went on with ends it.
+/// Name prefix of the directory that damaged files are moved to. The suffix is the zxid that the server continued from.
 const ASIDE: &str = "quorate-set-aside";
-/// Stands in the marker when the old files are to be set aside.
+/// The keyword in the install marker that says to set the old files aside instead of removing them.
 const ASIDE_WORD: &str = "aside";
 
-/// What becomes of the old files.
+/// Selects whether a snapshot installation removes or keeps the files that it replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Old {
-    /// They are of no use any more.
+    /// Delete the replaced files.
     Remove,
-    /// They are damaged: a person may want to see them.
+    /// Move the replaced files to a subdirectory, because they are damaged and an administrator may want to inspect
+    /// them.
     SetAside,
 }
 
-/// An installation that is committed and not finished.
+/// A snapshot installation that is committed but not finished.
 #[derive(Debug, Clone)]
 pub(crate) struct Pending {
     pub(crate) zxid: Zxid,
     pub(crate) old: Old,
-    /// Where the snapshot is now.
+    /// The current path of the new snapshot: its temporary or its final name.
     pub(crate) file: PathBuf,
 }
 
-/// Installs a snapshot; durable and finished on return.
+/// Durably installs a snapshot and removes or sets aside all other snapshots and logs.
 pub(crate) fn install<F: Fs>(
     fs: &F,
     dirs: &Dirs,
@@ -55,7 +56,7 @@ pub(crate) fn install<F: Fs>(
 ) -> Result<(), StorageError> {
     let tmp = dirs.snap.join(TMP);
     writer::write(fs, &tmp, body, sections)?;
-    // The name must be durable before the marker can be.
+    // The temporary file's directory entry must be durable before the marker is written.
     durable::sync_parent(fs, &tmp)?;
     let zxid = sections.last_zxid;
     let text = match old {
@@ -67,7 +68,7 @@ pub(crate) fn install<F: Fs>(
     finish(fs, dirs, &Pending { zxid, old, file })
 }
 
-/// Looks for an installation that a crash interrupted after it was committed.
+/// Returns the installation that a crash interrupted after its commit point, if any.
 pub(crate) fn pending<F: Fs>(fs: &F, snap_dir: &Path) -> Result<Option<Pending>, StorageError> {
     let marker = snap_dir.join(MARKER);
     let Some(text) = durable::read_small(fs, &marker, MARKER_LEN_MAX)? else {
@@ -88,7 +89,8 @@ pub(crate) fn pending<F: Fs>(fs: &F, snap_dir: &Path) -> Result<Option<Pending>,
     Ok(Some(Pending { zxid, old, file }))
 }
 
-/// Does what is left to do once the marker is durable.
+/// Completes a committed installation: renames the snapshot, disposes of the old files and removes the marker. Can be
+/// repeated after a crash.
 pub(crate) fn finish<F: Fs>(fs: &F, dirs: &Dirs, pending: &Pending) -> Result<(), StorageError> {
     let path = snap_format::path(&dirs.snap, pending.zxid);
     let aside = aside(pending.zxid);
@@ -97,7 +99,7 @@ pub(crate) fn finish<F: Fs>(fs: &F, dirs: &Dirs, pending: &Pending) -> Result<()
         Old::SetAside => set_aside(fs, dir, &aside, file),
     };
     if pending.file != path {
-        // A damaged snapshot of this very zxid.
+        // The rename would overwrite a damaged snapshot with the same zxid, so set that snapshot aside first.
         if pending.old == Old::SetAside && fs.len(&path).on("access", &path)?.is_some() {
             let name = format!("snapshot.{:x}", pending.zxid.as_u64());
             put_away(&dirs.snap, &name)?;
@@ -113,19 +115,21 @@ pub(crate) fn finish<F: Fs>(fs: &F, dirs: &Dirs, pending: &Pending) -> Result<()
             put_away(&dirs.snap, &snapshot.file)?;
         }
     }
-    // What was outvoted is gone; until the marker goes as well, it is the new state that counts.
+    // The diverged files are gone. A crash here is safe: while the install marker exists, recovery uses only the new
+    // snapshot.
     outvoted::clear(fs, &dirs.snap)?;
     fs.sync_dir(&dirs.snap).on("sync", &dirs.snap)?;
     durable::remove(fs, &dirs.snap.join(MARKER))?;
     fs.sync_dir(&dirs.snap).on("sync", &dirs.snap)
 }
 
-/// The name of the directory for what was of no use to a state at `zxid`.
+/// Returns the name of the directory for files that are set aside when the server continues from `zxid`.
 pub(crate) fn aside(zxid: Zxid) -> String {
     format!("{ASIDE}.{:x}", zxid.as_u64())
 }
 
-/// Moves a file into a directory beside it, durably but for its old name.
+/// Moves `file` from `dir` into the subdirectory `aside`. The new name is durable on return; the caller must sync
+/// `dir`.
 pub(crate) fn set_aside<F: Fs>(
     fs: &F,
     dir: &Path,

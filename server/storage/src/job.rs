@@ -1,4 +1,4 @@
-//! A snapshot to be written beside the log, on any thread.
+//! Writes a snapshot on any thread, concurrently with appends to the log.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -14,8 +14,8 @@ use crate::retention;
 use crate::snapshot::format;
 use crate::snapshot::writer::{self, Pieces, Sections};
 
-/// Counts changes of the history other than appends. A job that was made before such a change must
-/// not bring its snapshot into the directory: it may hold what was cut off.
+/// A fencing counter for snapshot jobs, incremented by each truncation or snapshot installation. A job from an older
+/// generation must not publish its snapshot, which may contain discarded transactions.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Generation(Arc<Mutex<u64>>);
 
@@ -24,7 +24,7 @@ impl Generation {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends the jobs made before; files are safe from them while the guard is held.
+    /// Invalidates all existing snapshot jobs. No job can publish or purge files while the returned guard is held.
     pub(crate) fn advance(&self) -> MutexGuard<'_, u64> {
         let mut now = self.lock();
         *now += 1;
@@ -32,19 +32,19 @@ impl Generation {
     }
 }
 
-/// What became of a [`SnapshotJob`].
+/// The result of running a [`SnapshotJob`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotOutcome {
-    /// The snapshot is durable.
+    /// The snapshot is durable under its final name.
     Written {
-        /// How many files were removed because nothing needs them any more.
+        /// The number of old snapshots and log files that were purged.
         purged: usize,
     },
-    /// The history was cut or replaced in the meantime; nothing was kept.
+    /// The snapshot was discarded, because a truncation or snapshot installation started after the job was created.
     Superseded,
 }
 
-/// A snapshot to be written; see [`crate::Storage::snapshot_job`].
+/// A prepared snapshot that can be written on any thread. Created by [`crate::Storage::snapshot_job`].
 pub struct SnapshotJob<F: Fs> {
     pub(crate) fs: F,
     pub(crate) dirs: Dirs,
@@ -74,11 +74,10 @@ impl<F: Fs> SnapshotJob<F> {
         format::path(&self.dirs.snap, self.zxid())
     }
 
-    /// Writes the snapshot, durably, then purges. At most one job may run at a time.
+    /// Durably writes the snapshot, then purges old snapshots and logs. At most one job may run at a time.
     ///
     /// # Errors
-    /// [`StorageError::Io`]; the log is not concerned, the directory may keep a temporary file until
-    /// the next recovery.
+    /// Fails with [`StorageError::Io`]. The log stays usable, but a temporary file may remain until the next recovery.
     pub fn run(self) -> Result<SnapshotOutcome, StorageError> {
         let (tmp, zxid) = (self.tmp_path(), self.zxid());
         writer::write(&self.fs, &tmp, self.body, self.sections)?;
@@ -94,7 +93,7 @@ impl<F: Fs> SnapshotJob<F> {
     }
 
     fn tmp_path(&self) -> PathBuf {
-        // Not `snapshot.*.tmp`: Apache takes that for a snapshot.
+        // Avoid the name `snapshot.*.tmp`, which Apache would mistake for a snapshot.
         let zxid = self.zxid().as_u64();
         self.dirs
             .snap

@@ -1,32 +1,31 @@
-//! Keeps what a member must not forget: transaction log, snapshots, epochs, identity. Decides
-//! nothing.
+//! The persistent state of a server: transaction log, snapshots, epochs and identity. Makes no protocol decisions.
 //!
 //! # Directory
 //! ```text
-//! <data>/quorate.identity                   whose directory this is
-//! <data>/version-2/snapshot.<hex zxid>      whole trees
+//! <data>/quorate.identity                   the ensemble and server that own the directory
+//! <data>/version-2/snapshot.<hex zxid>      full snapshots of the tree
 //! <data>/version-2/acceptedEpoch, currentEpoch
 //! <log>/version-2/log.<hex zxid>            transactions
-//! <data>/version-2/quorate*                 steps that a crash may interrupt, see `install`
+//! <data>/version-2/quorate*                 markers and temporary files, see `install`
 //! <log>/version-2/quorate.log-dir           marks a separate log directory, see `log_dir`
-//! <data>/restored                           a state that may become the data, see `restored`
+//! <data>/restored                           a restored backup that is not in use yet, see `restored`
 //! ```
-//! Layouts are those of Apache ZooKeeper 3.9, which can go on with the same directory.
+//! The file formats are those of Apache ZooKeeper 3.9, which can run on the same directory.
 //!
 //! # Durability
-//! - [`Storage::append`] promises nothing; after [`Storage::flush`] everything appended is durable,
-//!   its file's name included.
-//! - Epochs, installed snapshots and truncations are durable when their call returns. A crash in the
-//!   middle leaves what was before or what was asked for.
-//! - A failed write or fsync ends the use of a [`Storage`]: what the disk holds is unknown, and a
-//!   second fsync that succeeds proves nothing.
+//! - [`Storage::append`] only buffers. After [`Storage::flush`], all appended transactions are durable, including the
+//!   directory entry of their log file.
+//! - Epoch writes and snapshot installations are atomic, and durable when the call returns.
+//! - A truncation is durable when the call returns. A crash during it leaves a prefix of the old history, without gaps.
+//! - A failed write or fsync poisons the [`Storage`]: the contents of the disk are unknown, even if a second fsync
+//!   succeeds.
 //!
 //! # Recovery
-//! [`Storage::recover`] folds the newest snapshot that is whole and the log behind it into a
-//! [`RecoverySink`]. Readers never repair. Only when everything was read without doubt, the torn end
-//! of the log is cut off; doubt is an error, and then nothing was changed.
+//! [`Storage::recover`] loads the newest valid snapshot and replays the log after it into a [`RecoverySink`]. Only
+//! after everything has been read successfully does it truncate a torn write at the end of the log. Damage that could
+//! lose a transaction is an error, and leaves the directory unchanged. `recovery.rs` describes the algorithm.
 //!
-//! What is left out: compressed snapshots are read, not written.
+//! Compressed snapshots can be read, but are never written.
 
 mod config;
 mod disk_reader;

@@ -20,7 +20,8 @@ fn exists<F: Fs>(fs: &F, file: &Path) -> Result<bool, StorageError> {
     Ok(fs.len(file).on("access", file)?.is_some())
 }
 
-/// Refuses snapshots whose log directory is empty or no longer configured. Log files that were moved need no marker.
+/// Fails if the server had a separate log directory that is now empty or no longer configured. Moving the log files
+/// without their marker is allowed.
 pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     let marker = dirs.snap.join(BESIDE_SNAPSHOTS);
     let is_lost = exists(fs, &marker)?
@@ -41,9 +42,10 @@ pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     })
 }
 
-/// Records the current layout. Call it only when the two directories hold one consistent history.
+/// Creates or removes the markers of a separate log directory. Call only when both directories hold one consistent
+/// history.
 pub(crate) fn record<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
-    // In this order, a crash never leaves the second marker without the first.
+    // Create in this order and remove in reverse, so that a crash never leaves only the marker beside the snapshots.
     let markers = [dirs.log.join(BESIDE_LOG), dirs.snap.join(BESIDE_SNAPSHOTS)];
     if dirs.log != dirs.snap {
         for marker in &markers {

@@ -1,7 +1,7 @@
-//! The word that a quorum has other data than this directory: `quorate.outvoted` beside the files that it is about.
+//! The marker file `quorate.outvoted`, which records that this server's data differs from that of a quorum.
 //!
-//! It is written before anything is done about it, and goes with these files. So a server that is killed in between
-//! does not serve them again.
+//! The marker is written before the server acts on the divergence, and is removed together with the diverged files. A
+//! server that crashes in between therefore does not serve that data again.
 
 use std::path::{Path, PathBuf};
 
@@ -16,12 +16,12 @@ fn path(snap_dir: &Path) -> PathBuf {
     snap_dir.join(FILE)
 }
 
-/// Says it, durably.
+/// Durably marks the directory as diverged from the quorum.
 pub(crate) fn mark<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> {
     durable::replace(fs, &path(snap_dir), b"a quorum has other data\n")
 }
 
-/// Refuses a directory of which it is said, unless a leader's state has taken the place of what was there.
+/// Fails if the directory is marked as diverged, unless a committed snapshot installation is replacing its data.
 pub(crate) fn check<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> {
     let file = path(snap_dir);
     let is_said = fs.len(&file).on("access", &file)?.is_some();
@@ -31,7 +31,7 @@ pub(crate) fn check<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> 
     Ok(())
 }
 
-/// Takes it back; not durable yet.
+/// Removes the divergence marker. The removal is not durable until the directory is synced.
 pub(crate) fn clear<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> {
     durable::remove(fs, &path(snap_dir))
 }

@@ -1,7 +1,7 @@
 //! Removes large snapshots without stalling the log.
 //!
-//! A file system frees all blocks of a removed file at once, and flushes of other files wait for that. So the name is
-//! removed first, and the file then shrinks in steps.
+//! A file system frees all blocks of a removed file at once, which delays fsyncs of other files. So the file is
+//! unlinked while still open, and then truncated in steps.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -12,19 +12,20 @@ use std::time::Instant;
 
 use crate::fs::{Fs, StdFs};
 
-/// Bytes that are freed at once.
+/// Bytes freed by each truncation step.
 const STEP: u64 = 4 << 20;
 
-/// Opens a snapshot of a running server. It keeps its content while it is open, also if the server purges it.
+/// Opens a snapshot of a running server under a shared lock, so that its content stays readable even if the server
+/// purges it.
 ///
 /// # Errors
-/// The system's; `NotFound` when it was purged.
+/// Fails on an I/O error, or with `NotFound` if the snapshot was already purged.
 pub fn open_snapshot(path: &Path) -> io::Result<File> {
     let file = File::open(path)?;
     match file.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Err(io::ErrorKind::NotFound.into()),
         Ok(()) if file.metadata()?.nlink() == 0 => Err(io::ErrorKind::NotFound.into()),
-        // Where there are no locks, nothing shrinks.
+        // If the file system does not support locks, a purge never truncates the file, so reading it is safe.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
     }
 }
@@ -34,7 +35,7 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     let Some(file) = unlink(path)? else {
         return Ok(());
     };
-    // After an error the file is closed, which frees the rest.
+    // If gradual truncation fails, closing the file frees the remaining space at once.
     let warn = |e| tracing::warn!("cannot free the space of an old snapshot gradually: {e}");
     let spawned = thread::Builder::new()
         .name("quorate-reclaim".into())
@@ -43,9 +44,10 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the name; returns the file if it is large, and has neither another name nor a reader with a lock.
+/// Unlinks `path`. Returns the open file for gradual truncation if it is large, has no other hard link and is not
+/// locked by a reader.
 fn unlink(path: &Path) -> io::Result<Option<File>> {
-    // A file that cannot be written can still be removed.
+    // Ignore a failure to open for writing: a read-only file can still be unlinked.
     let file = File::options().write(true).open(path).ok();
     fs::remove_file(path)?;
     let (Some(file), Some(directory)) = (file, path.parent()) else {
@@ -55,7 +57,7 @@ fn unlink(path: &Path) -> io::Result<Option<File>> {
     if !file.metadata().is_ok_and(is_unused) || file.try_lock().is_err() {
         return Ok(None);
     }
-    // A power loss must not bring back the name with a part of the content.
+    // Make the unlink durable before truncating, so that a power loss cannot bring back a partial snapshot.
     StdFs.sync_dir(directory)?;
     Ok(Some(file))
 }

@@ -1,9 +1,64 @@
-//! What a directory holds: the newest whole snapshot and the transactions behind it
-//! (`FileTxnSnapLog.restore`, stricter). A pure fold; what has to be repaired is only reported.
+//! Crash recovery: rebuilds a server's state from a snapshot and the transaction log.
 //!
-//! A snapshot that cannot be read is passed over, if an older one and the log have everything that was in
-//! it: the log contains the very transaction that it is named after. Otherwise a part of the history exists
-//! nowhere else, and that is for a person to see.
+//! # The problem
+//!
+//! A server acknowledges a transaction only after fsync, and the ensemble relies on it to still have that transaction
+//! after a restart. Recovery can find two kinds of invalid data. A *torn write* is what a crash leaves of a write that
+//! was never synced. It was never acknowledged, so dropping it is safe. *Damage* is data that was durable and is now
+//! corrupt or missing. Dropping it could lose a committed transaction and let the server vote with an incomplete
+//! history. Recovery must tell the two apart, and is stricter about this than Apache's `FileTxnSnapLog.restore`.
+//!
+//! # The algorithm
+//!
+//! [`scan`] feeds a [`RecoverySink`] in these steps:
+//!
+//! 1. If a snapshot installation was committed but not finished (see `install`), load that snapshot and stop. All other
+//!    snapshots and logs belong to the history that it replaces.
+//! 2. Try the snapshots from newest to oldest. The *base* is the first that parses, has valid checksums and is accepted
+//!    by the sink, which may verify the tree digest. A corrupt snapshot is skipped; an I/O error aborts recovery.
+//! 3. If there is no snapshot file and no log record, the directory is empty. Otherwise a missing base is an error,
+//!    unless the oldest corrupt snapshot is a `snapshot.0` too short to hold more than the initial tree, or there is a
+//!    log and `snapshot.trust.empty` is set. The base is then the initial tree, at zxid 0.
+//! 4. Replay the log records after the base. Each zxid must be the successor of the previous one (at first, of the
+//!    base), or counter 1 of a later epoch.
+//! 5. Check that the base or the replay included the last transaction of every skipped snapshot. If not, part of the
+//!    history existed only in a corrupt file, and recovery fails.
+//!
+//! Truncation and the inspection tools run the same scan, optionally with a zxid limit. The scan then ignores snapshots
+//! that may contain later transactions, and stops the replay at the limit.
+//!
+//! # Torn writes and damage
+//!
+//! A crash omits bytes but does not alter them, and unwritten log space reads as zeros. Each log header that Quorate
+//! writes also holds a *watermark*, an offset up to which the file is known to have been synced. On this basis,
+//! `txnlog::reader` classifies the bytes after the last valid record of a file:
+//!
+//! - Nothing, or only zeros: the clean end of the file.
+//! - An incomplete record with nothing after it: a torn write.
+//! - An invalid record at or after the watermark that overlaps a sector of zeros: a torn write, even if valid records
+//!   follow, because the sectors of one batch can reach the disk in any order.
+//! - Anything else, including a complete last record with a wrong checksum: damage.
+//!
+//! `txnlog::recover` adds two rules. Damage is skipped if the base provably contains every affected transaction. A torn
+//! write in an earlier file counts as damage unless the next record continues the same epoch without a gap.
+//!
+//! # Invariants
+//!
+//! - The scan never writes. `repair` truncates the torn write, sets skipped snapshots aside and finishes an
+//!   installation only after the scan and the epoch checks have succeeded, so a rejected directory is left unchanged.
+//! - The sink receives transactions in zxid order, without gaps within an epoch.
+//! - Recovered transactions are durable. After a failed fsync the page cache can hold data that the disk lacks, so the
+//!   log after the watermark is read with direct I/O where available. `repair` then syncs the last log file and both
+//!   directories.
+//!
+//! # What is left out
+//!
+//! - Commit status. The whole log is replayed; Zab later commits or truncates the uncommitted tail.
+//! - Repair of damage. The caller either stops, or runs without a vote until a leader has sent a snapshot (see
+//!   `Storage::continue_without_data`).
+//! - Detection of every loss. A log whose end was cut off or zeroed, even before the watermark, looks like a clean end
+//!   or a torn write. Zxids cannot reveal that the end of an epoch, or a whole epoch, is missing. The loss of an entire
+//!   separate log directory is detected, but by `log_dir`.
 
 use std::path::{Path, PathBuf};
 
@@ -24,69 +79,70 @@ use crate::snapshot::reader::{self, Trailer};
 use crate::txnlog::format as log_format;
 use crate::txnlog::recover::{ChainEnd, LogChain, TornTail};
 
-/// What recovery found.
+/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
-    /// The end of the history; [`Zxid::ZERO`] when empty.
+    /// The last zxid of the recovered history, or [`Zxid::ZERO`] if the history is empty.
     pub last_zxid: Zxid,
-    /// The snapshot that was read.
+    /// The zxid of the snapshot that was loaded, if any.
     pub snapshot_zxid: Option<Zxid>,
-    /// `acceptedEpoch`; `None` when there is neither the file nor a history.
+    /// The accepted epoch, or `None` if there is neither an `acceptedEpoch` file nor any history.
     pub accepted_epoch: Option<Epoch>,
-    /// `currentEpoch`, or the epoch of the last transaction when that is later and was accepted.
+    /// The value of `currentEpoch`, or the epoch of the last transaction if that is later and was accepted.
     pub current_epoch: Option<Epoch>,
-    /// There is neither a snapshot nor a transaction.
+    /// Whether the directory has neither a snapshot nor a transaction.
     pub empty: bool,
-    /// Not empty, or empty as it should be: a file `initialize` is there, or `db_autocreate` is on.
-    /// A server that is not trusted may have lost what it acknowledged and must not vote.
+    /// Whether the history is known to be complete: data was recovered, or an `initialize` file or `db_autocreate`
+    /// permits an empty directory. If false, the server may have lost acknowledged writes and must not vote.
     pub trusted: bool,
-    /// What a crash left of the last write; it was cut off.
+    /// The torn write that recovery truncated from the end of the log, if any.
     pub torn_tail: Option<TornTail>,
 }
 
-/// The directories that hold the data.
+/// The directories that contain the snapshots and the log files. Both may be the same.
 #[derive(Debug, Clone)]
 pub(crate) struct Dirs {
     pub(crate) snap: PathBuf,
     pub(crate) log: PathBuf,
 }
 
-/// What a scan found.
+/// The result of a read-only scan: the extent of the history, and the cleanup that `repair` must do.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
     pub(crate) snapshot: Option<Zxid>,
     pub(crate) last: Zxid,
     pub(crate) end: ChainEnd,
     pub(crate) pending: Option<Pending>,
-    /// Names of snapshots that cannot be read and are of no use any more.
+    /// File names of corrupt snapshots that were skipped without losing a transaction.
     pub(crate) unread: Vec<String>,
-    /// The log has everything from the first transaction on: what `snapshot` names is not written yet.
+    /// Whether the log was replayed onto the initial tree because no snapshot was usable. `repair` must then write
+    /// `snapshot.0`.
     pub(crate) log_alone: bool,
 }
 
-/// A snapshot that cannot be read.
+/// A corrupt snapshot that the scan skipped.
 struct Unread {
     file: String,
-    /// The last transaction that was in it.
+    /// The zxid of the last transaction that the snapshot contained.
     held: Zxid,
     damage: StorageError,
-    /// Whether it cannot have held more than the nodes that every server has: the first one, which a crash
-    /// soon after the first start may have left unwritten.
+    /// Whether this is a `snapshot.0` too short to hold more than the built-in znodes. A crash soon after the first
+    /// start can leave that file incomplete.
     was_empty: bool,
-    /// Whether the log has that transaction.
+    /// Whether the log replay included the snapshot's last transaction.
     logged: bool,
 }
 
-/// What to read.
+/// Options for scanning a data directory.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Extent {
-    /// The last transaction, if there is one that counts as the last.
+    /// The highest zxid to include, or `None` for the entire history.
     pub(crate) limit: Option<Zxid>,
-    /// Whether a log from the first transaction on needs no snapshot.
+    /// Whether a log that starts at the first transaction may be replayed without a snapshot (`snapshot.trust.empty`).
     pub(crate) trusts_log_alone: bool,
 }
 
-/// Reads everything, up to the limit at most, and changes nothing.
+/// Loads the newest valid snapshot and replays the log into `sink`, up to the limit if one is set. Never writes.
 pub(crate) fn scan<F: Fs>(
     fs: &F,
     dirs: &Dirs,
@@ -161,8 +217,8 @@ pub(crate) fn scan<F: Fs>(
     })
 }
 
-/// Why nothing can be made of a log that begins with `first`, where no snapshot can be read; `None` when
-/// something can.
+/// Explains why a log that starts at `first` cannot be recovered without a readable snapshot. Returns `None` if
+/// recovery can start from the initial tree.
 fn no_start(first: Option<Zxid>, began_empty: bool, trusts_log_alone: bool) -> Option<String> {
     match first {
         None if began_empty => None,
@@ -178,14 +234,15 @@ fn no_start(first: Option<Zxid>, began_empty: bool, trusts_log_alone: bool) -> O
     }
 }
 
-/// The state before any transaction.
+/// Loads the initial tree, which has only the built-in znodes, into `sink`.
 fn begin_with_nothing(dirs: &Dirs, sink: &mut dyn RecoverySink) -> Result<(), StorageError> {
     sink.begin(Zxid::ZERO);
     let taken = pristine::items(&mut |item| sink.item(item)).and_then(|()| sink.end_snapshot(None));
     taken.map_err(|why| StorageError::corrupt(&dirs.snap, 0, why))
 }
 
-/// Loads the newest snapshot that is whole; gives it and the newer ones that are not, oldest first.
+/// Loads the newest valid snapshot within `limit`. Returns its zxid, and the newer, corrupt snapshots from oldest to
+/// newest.
 fn newest_snapshot<F: Fs>(
     fs: &F,
     dirs: &Dirs,
@@ -228,8 +285,8 @@ fn newest_snapshot<F: Fs>(
     Ok((found, unread))
 }
 
-/// The last transaction that was in a snapshot. A leader names its first one after its epoch, which is none;
-/// then the end of the file tells, as far as that can be read.
+/// Returns the last transaction of a corrupt snapshot, normally the zxid in its name. A leader names its first snapshot
+/// after the start of its epoch (counter 0), which is not a transaction; the file's trailer is then used if readable.
 fn held<F: Fs>(
     fs: &F,
     zxid: Zxid,
@@ -258,7 +315,7 @@ fn load<F: Fs>(
     Ok(trailer)
 }
 
-/// Takes everything and keeps nothing.
+/// A recovery sink that discards its input, for scans that only validate.
 #[derive(Debug, Default)]
 pub(crate) struct Discard;
 

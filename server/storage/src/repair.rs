@@ -1,4 +1,4 @@
-//! What is done to a directory once everything was read without doubt.
+//! The write phase of recovery: cleans up after a crash, once the read-only scan has succeeded.
 
 use crate::durable;
 use crate::error::{IoContext, StorageError};
@@ -8,8 +8,8 @@ use crate::recovery::{Dirs, Scan};
 use crate::snapshot::pristine;
 use crate::txnlog::format as log_format;
 
-/// Brings the directory to the state that the scan saw and makes that durable: a crash of the process may
-/// have left it in the system's memory only.
+/// Makes the files match the state that `scan` recovered, and syncs them: after a process crash, that state may exist
+/// only in the page cache.
 pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<(), StorageError> {
     let Dirs { snap, log } = dirs;
     if let Some(pending) = &scan.pending {

@@ -1,8 +1,8 @@
-//! A state that was restored beside an empty data directory, in `restored` there, and how it becomes the data.
+//! Holds a restored backup in `<data>/restored` until it is adopted as the server's data.
 //!
-//! Until somebody who manages the ensemble says that it counts, the server has no data and no vote. Then the directory
-//! gets another name, which commits the step: whatever a crash leaves undone is done by the next start. What a leader
-//! sent counts more than what was restored.
+//! While the restore is pending, the server has no data and no vote. When the ensemble's operator confirms it, the
+//! directory is renamed to `restored.taken`. That rename is the commit point: the next start moves the files into
+//! place, and repeats this after a crash. Data received from a leader takes precedence over a restored state.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -20,26 +20,26 @@ const WAITING: &str = "restored";
 const TAKEN: &str = "restored.taken";
 const PART: &str = "restored.part";
 
-/// Where the state waits.
+/// Returns the directory that holds a pending restored state.
 #[must_use]
 pub fn path(data_dir: &Path) -> PathBuf {
     data_dir.join(WAITING)
 }
 
-/// An empty place to restore to, until [`publish`].
+/// Removes any partial restore and returns the temporary path to restore into. Call [`publish`] when done.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn begin(data_dir: &Path) -> Result<PathBuf, StorageError> {
     let part = data_dir.join(PART);
     remove(&part)?;
     Ok(part)
 }
 
-/// The state is whole: from here on, it waits.
+/// Durably renames a completed restore from its temporary path, which makes it the pending restored state.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn publish(data_dir: &Path) -> Result<(), StorageError> {
     rename(data_dir, PART, WAITING)
 }
@@ -52,19 +52,19 @@ fn rename(data_dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
     StdFs.sync_dir(data_dir).on("sync", data_dir)
 }
 
-/// Whether a data directory has a state that waits, or is about to become the data.
+/// Whether the data directory has a restored state, either pending or committed but not yet moved into place.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn is_there(data_dir: &Path) -> Result<bool, StorageError> {
     let taken = data_dir.join(TAKEN);
     Ok(waiting(data_dir)?.is_some() || StdFs.is_dir(&taken).on("access", &taken)?)
 }
 
-/// The last transaction of the state that waits; `None`: there is none.
+/// Returns the last zxid of the pending restored state, or `None` if there is no such state.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn waiting(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
     let dir = path(data_dir).join(SUBDIR);
     if !StdFs.is_dir(&dir).on("access", &dir)? {
@@ -74,18 +74,19 @@ pub fn waiting(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
     Ok(found.iter().find(|s| s.complete).map(|s| s.zxid))
 }
 
-/// Decides that the state counts, durably; [`settle`] does the rest before the next start.
+/// Durably commits to the pending restored state. [`finish_commit`] moves it into place before the next recovery.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn take(data_dir: &Path) -> Result<(), StorageError> {
     rename(data_dir, WAITING, TAKEN)
 }
 
-/// Makes a state that was taken the data, unless there is some. Whoever calls this has locked the directory.
+/// Moves a committed restored state into `version-2`, or deletes it if the server already has data. The caller must
+/// hold the directory lock.
 ///
 /// # Errors
-/// The system's, or an epoch that cannot be read.
+/// Fails on an I/O error or an invalid epoch file.
 pub fn settle(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
     let taken = data_dir.join(TAKEN);
     if !StdFs.is_dir(&taken).on("access", &taken)? {
@@ -101,7 +102,7 @@ pub fn settle(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
             epochs::write(&StdFs, &to, epochs::ACCEPTED, accepted)?;
             epochs::write(&StdFs, &to, epochs::CURRENT, epoch)?;
         }
-        // Last: with it, there is data.
+        // Move the snapshot last: once it is in place, a retry after a crash sees data and skips the epochs.
         if let Some(snapshot) = snapshots(&from)?.into_iter().find(|s| s.complete) {
             let name = snapshot.path.file_name().unwrap_or_default();
             let path = to.join(name);
@@ -112,10 +113,10 @@ pub fn settle(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
     StdFs.sync_dir(data_dir).on("sync", data_dir)
 }
 
-/// Removes a state that waits in vain.
+/// Deletes a pending restored state that is no longer needed.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn discard(data_dir: &Path) -> Result<(), StorageError> {
     remove(&path(data_dir))
 }
@@ -136,7 +137,7 @@ mod tests {
     use crate::tests::{body, z};
     use crate::{Storage, StorageConfig};
 
-    /// A data directory with the state at a zxid.
+    /// Creates a data directory with a snapshot and epoch files for `zxid`.
     fn write(dir: &Path, zxid: Zxid) {
         let mut storage = Storage::open(StdFs, StorageConfig::new(dir)).unwrap();
         storage.recover(&mut crate::recovery::Discard).unwrap();
@@ -178,13 +179,13 @@ mod tests {
         let dir = dir.path();
         write(&path(dir), z(9, 3));
         take(dir).unwrap();
-        // The epochs were written, and nothing else.
+        // Simulate a crash after only the epoch files were written.
         let to = dir.join(SUBDIR);
         fs::create_dir(&to).unwrap();
         epochs::write(&StdFs, &to, epochs::ACCEPTED, Epoch(9)).unwrap();
         epochs::write(&StdFs, &to, epochs::CURRENT, Epoch(9)).unwrap();
         assert_eq!(start(dir).0, z(9, 3));
-        // The snapshot was moved, and the rest is still there.
+        // Simulate a crash after the snapshot was moved, but before `restored.taken` was removed.
         fs::create_dir_all(dir.join(TAKEN).join(SUBDIR)).unwrap();
         assert_eq!(start(dir).0, z(9, 3));
         assert!(!dir.join(TAKEN).exists());

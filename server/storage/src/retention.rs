@@ -1,5 +1,5 @@
-//! Which files may go (`PurgeTxnLog`): the newest snapshots stay, and every log file that the oldest
-//! of them needs.
+//! Purges old files, like Apache's `PurgeTxnLog`: keeps the newest snapshots, and every log file needed to recover from
+//! the oldest of them.
 
 use std::path::Path;
 
@@ -12,7 +12,8 @@ use crate::fs::Fs;
 use crate::snapshot::{format as snap_format, reader};
 use crate::txnlog::format as log_format;
 
-/// Removes what no recovery from one of the newest `keep` snapshots would read.
+/// Removes the files that are not needed to recover from any of the newest `keep` complete snapshots. Returns how many
+/// were removed.
 pub(crate) fn purge<F: Fs>(
     fs: &F,
     snap_dir: &Path,
@@ -37,8 +38,8 @@ pub(crate) fn purge<F: Fs>(
         return Ok(0);
     };
     let mut removed = 0;
-    // Snapshots first, durably: one that outlived its log could be taken for whole when a log file
-    // is missing where an epoch begins.
+    // Durably remove snapshots before logs. A snapshot that outlived its logs could pass for a complete history,
+    // because recovery cannot detect a missing log file at an epoch boundary.
     for snapshot in snapshots.iter().filter(|s| s.zxid < oldest) {
         durable::remove_large(fs, &snap_dir.join(&snapshot.file))?;
         removed += 1;

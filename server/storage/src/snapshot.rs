@@ -1,4 +1,4 @@
-//! Snapshot files: one whole tree each, named after the last zxid in it.
+//! Snapshot files. Each holds a full copy of the tree and is named after its last zxid.
 
 pub(crate) mod compressed;
 pub(crate) mod format;

@@ -1,4 +1,4 @@
-//! The data directory of one member.
+//! [`Storage`], the handle through which a server reads and writes its data and log directories.
 
 use std::path::PathBuf;
 
@@ -30,38 +30,38 @@ use crate::txnlog::writer::LogWriter;
 pub(crate) const SUBDIR: &str = "version-2";
 const INITIALIZE: &str = "initialize";
 
-/// Most bytes of the log that are read for a learner: they are in memory until they are sent.
+/// Maximum bytes of transactions read from the log for a learner's DIFF. They stay in memory until they are sent.
 const LOG_PART_MAX: u64 = 128 << 20;
 
-/// The last transaction that a learner has of the log, and what follows it there.
+/// A DIFF for a learner: the last zxid that it shares with this log, and the logged transactions after that zxid.
 pub type LogPart = (Zxid, Vec<(Txn, Bytes)>);
 
-/// An open data directory. See the head of this crate for what is durable when.
+/// An open and locked data directory. The crate documentation describes the durability guarantees.
 pub struct Storage<F: Fs> {
     fs: F,
     config: StorageConfig,
     dirs: Dirs,
     writer: LogWriter<F>,
-    /// The end of the history once it was recovered, appended records included.
+    /// The last zxid of the history, including unflushed appends. `None` before recovery and after a truncation.
     last: Option<Zxid>,
     has_snapshot: bool,
-    /// From here on the log has no hole: what was recovered began here.
+    /// The zxid of the snapshot that was last recovered or installed. The log has no gap after this zxid.
     base: Zxid,
-    /// A file `initialize` waits to be removed.
+    /// Whether an `initialize` file exists that must be removed once the server has data.
     initialize: bool,
     poisoned: bool,
-    /// What the directory holds cannot be used and is left as it is until a snapshot comes.
+    /// Whether the files are damaged or diverged. They are left untouched until a snapshot is installed.
     damaged: bool,
     generation: Generation,
     _locks: Vec<F::Lock>,
 }
 
 impl<F: Fs> Storage<F> {
-    /// Checks, locks and, where allowed, creates the directories. Changes nothing when it refuses.
+    /// Validates, creates (if allowed) and locks the data and log directories. No existing data is modified.
     ///
     /// # Errors
-    /// Missing or unwritable directories, data files in the wrong one, another process or another
-    /// owner.
+    /// Fails if a directory is missing, unwritable, locked by another process or owned by another server or ensemble,
+    /// or if a data file is in the wrong directory.
     pub fn open(fs: F, config: StorageConfig) -> Result<Self, StorageError> {
         let dirs = Dirs {
             snap: config.data_dir.join(SUBDIR),
@@ -94,7 +94,7 @@ impl<F: Fs> Storage<F> {
                 None => return Err(StorageError::Locked { path: dir.clone() }),
             }
         }
-        // Again: another process may have been first.
+        // Check the identity again under the lock, because another process may have written the file in the meantime.
         if identity.check(&fs, &config.data_dir)? {
             identity.write(&fs, &config.data_dir)?;
         }
@@ -114,27 +114,28 @@ impl<F: Fs> Storage<F> {
         })
     }
 
-    /// Reads everything into `sink`, then cuts off what a crash left of the last write. Must be
-    /// called once before anything is written, and again after [`Storage::truncate_log`].
+    /// Loads the newest valid snapshot and replays the log into `sink`, then truncates any torn write. Must be called
+    /// before the first write, and again after [`Storage::truncate_log`].
     ///
     /// # Errors
-    /// Damage, in which case nothing was changed.
+    /// Fails on an I/O error, or if the data is damaged. Damage leaves the directory unchanged.
     pub fn recover(&mut self, sink: &mut dyn RecoverySink) -> Result<Recovered, StorageError> {
         let result = self.usable().and_then(|()| self.try_recover(sink));
         self.noted(result)
     }
 
-    /// Goes on with a directory that [`Storage::recover`] refused for damage, or because a quorum has other data.
-    /// Nothing is touched but the epochs, and nothing can be appended, until [`Storage::install_snapshot`] sets the
-    /// files aside, into a directory of their own beside them. Who calls this has no vote until then.
+    /// Continues with an empty history after [`Storage::recover`] rejected the directory as damaged or diverged.
+    ///
+    /// Until [`Storage::install_snapshot`] moves the old files to a subdirectory, only the epochs can be written,
+    /// appends fail, and the server must not vote.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error.
     pub fn go_on_without(&mut self) -> Result<Recovered, StorageError> {
         self.usable()?;
         let read = |name| match epochs::read(&self.fs, &self.dirs.snap, name) {
             Err(io @ StorageError::Io { .. }) => Err(io),
-            // Promises that cannot be read are lost with the rest.
+            // Treat a corrupt epoch file as absent: its promise is lost along with the rest of the data.
             other => Ok(other.ok().flatten()),
         };
         let current_epoch = read(epochs::CURRENT)?;
@@ -189,10 +190,10 @@ impl<F: Fs> Storage<F> {
         })
     }
 
-    /// The end of the history, with what was appended since.
+    /// Returns the last zxid of the history, including unflushed appends.
     ///
     /// # Errors
-    /// Before recovery.
+    /// Fails if the directory has not been recovered.
     pub fn last_zxid(&self) -> Result<Zxid, StorageError> {
         self.last.ok_or(StorageError::NotRecovered)
     }
@@ -203,10 +204,11 @@ impl<F: Fs> Storage<F> {
         self.writer.file_len()
     }
 
-    /// Adds a transaction to the log; it is durable after the next [`Storage::flush`].
+    /// Appends a transaction to the log. It is durable after the next [`Storage::flush`].
     ///
     /// # Errors
-    /// A zxid that does not come next: one more than the last, or the first of a later epoch.
+    /// Fails on an I/O error, if the directory is unrecovered or damaged, or if `zxid` is neither the successor of the
+    /// last zxid nor the first of a later epoch.
     pub fn append(&mut self, zxid: Zxid, raw: &[u8]) -> Result<(), StorageError> {
         self.usable()?;
         if self.damaged {
@@ -225,10 +227,10 @@ impl<F: Fs> Storage<F> {
         Ok(())
     }
 
-    /// Makes everything appended durable, with one fdatasync; nothing appended costs nothing.
+    /// Makes all appended transactions durable with one fdatasync. Does no I/O if nothing was appended.
     ///
     /// # Errors
-    /// [`StorageError::Io`]: nothing appended since the last flush may be relied upon.
+    /// Fails on an I/O error. Any transaction appended since the last flush may then be lost.
     pub fn flush(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         let result = match self.writer.flush() {
@@ -238,38 +240,37 @@ impl<F: Fs> Storage<F> {
         self.noted(result)
     }
 
-    /// Makes everything appended durable and ends the current log file; the next transaction begins
-    /// a new one.
+    /// Makes all appended transactions durable and closes the current log file. The next append starts a new file.
     ///
     /// # Errors
-    /// As [`Storage::flush`].
+    /// Fails on an I/O error, like [`Storage::flush`].
     pub fn roll(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         let result = self.writer.roll();
         self.noted(result)
     }
 
-    /// Writes `acceptedEpoch`, durably.
+    /// Durably writes the `acceptedEpoch` file.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error.
     pub fn write_accepted_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.write_epoch(epochs::ACCEPTED, epoch)
     }
 
-    /// Writes `currentEpoch`, durably.
+    /// Durably writes the `currentEpoch` file.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error.
     pub fn write_current_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.write_epoch(epochs::CURRENT, epoch)
     }
 
-    /// Writes the file `initialize`, durably: what is here is rightly empty, for the next start as well.
-    /// It goes as soon as there is something to lose; where there is already, nothing is written.
+    /// Durably creates the `initialize` file, which tells later starts that the directory is empty by design and not
+    /// through data loss. The file is removed once the server has data. Does nothing if it already has data.
     ///
     /// # Errors
-    /// [`StorageError::Io`]; [`StorageError::NotRecovered`] where damage is left as it is.
+    /// Fails on an I/O error, or with [`StorageError::NotRecovered`] if the directory is damaged.
     pub fn initialize(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         if self.damaged {
@@ -285,11 +286,11 @@ impl<F: Fs> Storage<F> {
         Ok(())
     }
 
-    /// What is here is not what others have: it is treated as damaged from here on, after a restart as well, until
+    /// Durably marks the data as diverged from the quorum. It counts as damaged, even after a restart, until
     /// [`Storage::install_snapshot`] sets it aside.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error.
     pub fn distrust(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         let result = outvoted::mark(&self.fs, &self.dirs.snap);
@@ -304,12 +305,13 @@ impl<F: Fs> Storage<F> {
         self.noted(result)
     }
 
-    /// Prepares a snapshot of the state at `zxid`, to be written by [`SnapshotJob::run`] on any
-    /// thread. Everything up to `zxid` must be durable: call [`Storage::roll`] or flush before.
-    /// `body` gives its bytes piece by piece; `digest` is the tree digest and the zxid that it belongs to.
+    /// Prepares a snapshot of the state at `zxid`, which [`SnapshotJob::run`] can write on any thread.
+    ///
+    /// The log must be durable up to `zxid`: call [`Storage::roll`] or [`Storage::flush`] first. `body` yields the
+    /// serialized state in chunks. `digest` is the tree digest and the zxid at which it was computed.
     ///
     /// # Errors
-    /// After a failed write.
+    /// Fails if an earlier write failed.
     pub fn snapshot_job(
         &self,
         zxid: Zxid,
@@ -331,11 +333,10 @@ impl<F: Fs> Storage<F> {
         })
     }
 
-    /// Replaces the whole history by a snapshot, durably: SNAP. What was appended and not flushed is
-    /// dropped. A crash leaves either the old history or the new one.
+    /// Atomically and durably replaces the whole history with a snapshot (SNAP). Unflushed appends are dropped.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error, or if the directory has not been recovered.
     pub fn install_snapshot(
         &mut self,
         zxid: Zxid,
@@ -367,11 +368,11 @@ impl<F: Fs> Storage<F> {
         self.noted(result)
     }
 
-    /// Cuts the history back to `zxid`, durably: TRUNC. Afterwards [`Storage::recover`] must be
-    /// called, unless a snapshot is needed, in which case nothing was changed.
+    /// Durably truncates the history after `zxid` (TRUNC). Call [`Storage::recover`] afterwards, unless the outcome is
+    /// [`TruncOutcome::NeedSnapshot`], which leaves the history unchanged.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error, or if the directory has not been recovered.
     pub fn truncate_log(&mut self, zxid: Zxid) -> Result<TruncOutcome, StorageError> {
         self.usable()?;
         self.last_zxid()?;
@@ -379,7 +380,7 @@ impl<F: Fs> Storage<F> {
             let why = "the data directory is damaged".to_owned();
             return Ok(TruncOutcome::NeedSnapshot { why });
         }
-        // What was appended may be below the cut.
+        // Flush first: buffered transactions may precede the truncation point and must be kept.
         let result = self.writer.roll().and_then(|()| {
             let _jobs_ended = self.generation.advance();
             truncate::truncate(&self.fs, &self.dirs, zxid)
@@ -391,10 +392,10 @@ impl<F: Fs> Storage<F> {
         Ok(outcome)
     }
 
-    /// The transactions in the log from `zxid` on, for inspection; what is not flushed is missing.
+    /// Iterates over the logged transactions from `zxid` on. Unflushed transactions may be missing.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails if the log directory cannot be listed.
     pub fn read_txns_from(&self, zxid: Zxid) -> Result<TxnIter<F>, StorageError> {
         let logs = files::logs(&self.fs, &self.dirs.log)?;
         let base = Zxid::from_u64(zxid.as_u64().saturating_sub(1));
@@ -402,22 +403,24 @@ impl<F: Fs> Storage<F> {
         Ok(TxnIter::over(chain))
     }
 
-    /// What the log has behind `zxid`, for a learner whose last transaction that is, and the last one that both
-    /// have: another one if the learner has some that nobody knows. `None` when the log does not tell, or when that
-    /// is too much to send beside a snapshot (`LearnerHandler.syncFollower`).
+    /// Reads a DIFF from the log for a learner whose last transaction is `zxid`, like `LearnerHandler.syncFollower`.
     ///
-    /// Apache counts the lengths of files, with what is reserved in them; here records count. It also
-    /// sends across a hole that an installed snapshot left in its log (ZOOKEEPER-2846); here nothing
-    /// before the snapshot that this process began with is sent.
+    /// Returns the last zxid that both have, and the transactions after it. That zxid is lower than `zxid` if the
+    /// learner has transactions that this log lacks. Returns `None` if the log does not cover the range, or if the DIFF
+    /// is too large relative to a snapshot.
+    ///
+    /// Apache measures file sizes, including preallocation; Quorate measures the records. Apache can also send a DIFF
+    /// across the gap that an installed snapshot left in its log (ZOOKEEPER-2846); Quorate sends nothing from before
+    /// the snapshot that it last recovered or installed.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// Fails on an I/O error.
     pub fn log_after(&mut self, zxid: Zxid) -> Result<Option<LogPart>, StorageError> {
         self.flush()?;
         let Some(factor) = self.config.diff_factor else {
             return Ok(None);
         };
-        // A file that is purged between listing and opening would look like a disk error.
+        // Block purges while reading: a file removed between listing and opening would look like a disk error.
         let _no_purge = self.generation.lock();
         let snapshots = files::snapshots(&self.fs, &self.dirs.snap)?;
         let newest = match snapshots.first() {
@@ -434,7 +437,8 @@ impl<F: Fs> Storage<F> {
             reason = "a rule of thumb needs no precision"
         )]
         let limit = ((newest as f64 * factor) as u64).min(LOG_PART_MAX);
-        // An epoch's start is no transaction: what is before it must be there instead.
+        // A zxid with counter 0 marks the start of an epoch and has no log record, so the log must reach back before
+        // it.
         let at_start = zxid.counter() == 0;
         if zxid < self.base || (at_start && zxid == self.base) {
             return Ok(None);
@@ -442,11 +446,12 @@ impl<F: Fs> Storage<F> {
         let logs = files::logs(&self.fs, &self.dirs.log)?;
         // #[gamma::skip(relational.lt_to_le, reason = "no file begins with the start of an epoch")]
         if at_start && !logs.iter().any(|first| *first < zxid) {
-            // Old files went: nobody can tell what is missing between it and the first that is left.
+            // Older log files were purged, so transactions may be missing between `zxid` and the first remaining file.
             return Ok(None);
         }
         let (mut out, mut len, mut common) = (Vec::new(), 0, at_start.then_some(zxid));
-        // From the begin of the file that it would be in: the one before it counts if it is not there.
+        // Read from the start of the file that would contain `zxid`. If `zxid` is absent, the record before it is the
+        // common point.
         // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
         let file = logs.iter().rev().find(|first| **first <= zxid);
         for record in self.read_txns_from(file.copied().unwrap_or(zxid))? {
@@ -484,13 +489,13 @@ impl<F: Fs> Storage<F> {
         Ok(())
     }
 
-    /// Remembers that the disk failed.
+    /// Passes `result` through, and poisons the storage if it is an I/O error.
     fn noted<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         self.poisoned |= matches!(result, Err(StorageError::Io { .. }));
         result
     }
 
-    /// A log is never without a snapshot below it.
+    /// Writes the initial `snapshot.0` if there is no snapshot yet, because a log must have a snapshot to start from.
     fn ensure_snapshot(&mut self) -> Result<(), StorageError> {
         if self.has_snapshot {
             return Ok(());
@@ -500,8 +505,8 @@ impl<F: Fs> Storage<F> {
         Ok(())
     }
 
-    /// Where a person or the operator may have said that this directory is rightly empty. Apache
-    /// looks into the log directory only, its own script writes into the other.
+    /// Finds the `initialize` files, which declare that the server is new and has not lost data. Both directories are
+    /// searched: Apache reads only the log directory, but its own script writes to the data directory.
     fn initialize_files(&self) -> Result<Vec<PathBuf>, StorageError> {
         let mut found = Vec::new();
         for dir in [&self.config.data_dir, &self.config.log_dir] {
@@ -513,7 +518,8 @@ impl<F: Fs> Storage<F> {
         Ok(found)
     }
 
-    /// The word `initialize` holds for one start only: until there is something to lose.
+    /// Removes the `initialize` files once the server has data, so that a later data loss is not mistaken for a new
+    /// server.
     fn remove_initialize(&mut self) -> Result<(), StorageError> {
         if !self.initialize {
             return Ok(());
@@ -527,7 +533,7 @@ impl<F: Fs> Storage<F> {
     }
 }
 
-/// Transactions of the log in order; ends after an error.
+/// An iterator over logged transactions in zxid order. It ends after the first error.
 pub struct TxnIter<F: Fs> {
     chain: Option<LogChain<F>>,
 }

@@ -1,8 +1,8 @@
-//! Cuts the history back to a zxid (TRUNC), snapshots included.
+//! Truncates the history after a zxid (TRUNC), including any newer snapshots.
 //!
-//! Files go newest first, each removal durable before the next: a crash in the middle leaves a
-//! shorter history, never one with a hole. Apache leaves snapshots behind the cut, and with them what
-//! was to be undone.
+//! Files are removed newest first, and each removal is synced before the next. A crash therefore leaves a shorter
+//! history, never one with a gap. Apache keeps snapshots newer than the truncation point, and with them the
+//! transactions that should have been undone.
 
 use zk_wire::Zxid;
 
@@ -13,22 +13,22 @@ use crate::fs::{Fs, FsFile};
 use crate::recovery::{self, Dirs, Discard, Extent, Scan};
 use crate::txnlog::format as log_format;
 
-/// What became of a truncation.
+/// The result of truncating the history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TruncOutcome {
-    /// Done and durable; [`crate::Storage::recover`] comes next.
+    /// The truncation is durable. The caller must call [`crate::Storage::recover`] next.
     Truncated {
-        /// The end of the history now; less than asked for when that zxid was not there.
+        /// The new last zxid, which is lower than requested if the history did not contain the requested zxid.
         last_zxid: Zxid,
     },
-    /// This directory cannot rebuild the state at that zxid; nothing was changed.
+    /// The local files cannot rebuild the state at the requested zxid. Nothing was truncated.
     NeedSnapshot {
-        /// What is missing.
+        /// A description of the missing or damaged data.
         why: String,
     },
 }
 
-/// Cuts everything after `to`.
+/// Durably removes all transactions and snapshots after the zxid `to`.
 pub(crate) fn truncate<F: Fs>(fs: &F, dirs: &Dirs, to: Zxid) -> Result<TruncOutcome, StorageError> {
     let extent = Extent {
         limit: Some(to),
@@ -58,7 +58,7 @@ pub(crate) fn truncate<F: Fs>(fs: &F, dirs: &Dirs, to: Zxid) -> Result<TruncOutc
     })
 }
 
-/// Removes every file that begins after the cut, newest first.
+/// Removes the log files that start after the truncation point and the snapshots newer than `base`, newest first.
 fn remove_newer<F: Fs>(
     fs: &F,
     dirs: &Dirs,
@@ -70,7 +70,8 @@ fn remove_newer<F: Fs>(
     let mut doomed = Vec::new();
     for first in files::logs(fs, &dirs.log)? {
         if first > keep_log {
-            // Before a snapshot of the same zxid: the log goes on where the snapshot ends.
+            // Rank 1 removes a log file before a snapshot with the same zxid, because the log extends past that
+            // snapshot.
             doomed.push((first, 1, &dirs.log, log_format::path(&dirs.log, first)));
         }
     }

@@ -1,4 +1,4 @@
-//! The transaction log: a chain of files, each named after its first record.
+//! The transaction log: a sequence of files, each named after the zxid of its first record.
 
 pub(crate) mod format;
 pub(crate) mod reader;

@@ -1,4 +1,4 @@
-//! One log file, record by record, with whatever is wrong in it.
+//! Record-level access to a single, possibly damaged, log file.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -17,10 +17,10 @@ use crate::txnlog::reader::{LogReader, Source, Step, fill};
 
 const BUFFER_LEN: usize = 256 << 10;
 
-/// Decodes a log that ends with its last record, as those of a backup do.
+/// Decodes an in-memory log file that has no padding after its last record, such as a log in a backup.
 ///
 /// # Errors
-/// Any damage, with its offset.
+/// Fails on any corruption, and reports its offset.
 pub fn decode_log(path: &Path, content: Bytes) -> Result<Vec<(Txn, Bytes)>, StorageError> {
     if content.len() < HEADER_LEN || !format::is_header(&content) {
         return Err(StorageError::corrupt(
@@ -47,18 +47,18 @@ pub fn decode_log(path: &Path, content: Bytes) -> Result<Vec<(Txn, Bytes)>, Stor
     Ok(records)
 }
 
-/// A record as it stands in the file.
+/// An undecoded log record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RawRecord {
-    /// Where it begins.
+    /// The file offset at which the record starts.
     pub offset: u64,
-    /// Header, body and digest of the transaction.
+    /// The serialized transaction: header, body and digest.
     pub raw: Bytes,
-    /// Whether the checksum is right.
+    /// Whether the record's checksum matches.
     pub intact: bool,
 }
 
-/// Reads a log file and goes on behind records whose checksum is wrong.
+/// A log file reader that continues past records with a wrong checksum.
 pub struct RawLog {
     path: PathBuf,
     input: BufReader<File>,
@@ -69,10 +69,10 @@ pub struct RawLog {
 }
 
 impl RawLog {
-    /// Opens a file and reads its header.
+    /// Opens a log file and reads its header.
     ///
     /// # Errors
-    /// A file that cannot be read or is no log.
+    /// Fails if the file cannot be read or is not a transaction log.
     pub fn open(path: &Path) -> Result<Self, StorageError> {
         let file = File::open(path).on("open", path)?;
         let len = file.metadata().on("access", path)?.len();
@@ -100,19 +100,19 @@ impl RawLog {
         Ok(log)
     }
 
-    /// The version in the header; always 2.
+    /// Returns the format version in the file header. Servers write 2.
     #[must_use]
     pub fn version(&self) -> i32 {
         self.version
     }
 
-    /// The database id in the header, which nobody looks at.
+    /// Returns the header's `dbid` field. Apache ignores it, and Quorate stores its durability watermark there.
     #[must_use]
     pub fn dbid(&self) -> i64 {
         self.dbid
     }
 
-    /// Length of the file, bytes.
+    /// Returns the length of the file in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.len
@@ -124,16 +124,16 @@ impl RawLog {
         self.len <= HEADER_LEN as u64
     }
 
-    /// Where the next record begins.
+    /// Returns the file offset of the next record.
     #[must_use]
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// The next record; `None` where no more can be distinguished.
+    /// Reads the next record. Returns `None` at the end of the log, or if a record's length or end marker is invalid.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails on an I/O error.
     pub fn next_record(&mut self) -> Result<Option<RawRecord>, StorageError> {
         let mut prefix = [0; PREFIX_LEN];
         self.fill(&mut prefix)?;
@@ -164,19 +164,19 @@ impl RawLog {
     }
 }
 
-/// How a log file ends in the eyes of recovery.
+/// The end of a log file's valid records, as recovery determines it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
-    /// Where the next record would begin.
+    /// The file offset after the last valid record.
     pub at: u64,
-    /// How an interrupted write looks there, if there is one; the next start cuts it off.
+    /// A description of the torn write after the last valid record, if any. The next recovery truncates it.
     pub torn: Option<&'static str>,
 }
 
-/// Judges a log file as recovery would; `seen` gets how far the reading came.
+/// Validates a log file with recovery's reader. Calls `progress` with the end offset of each valid record.
 ///
 /// # Errors
-/// Damage, with its offset.
+/// Fails on an I/O error, or on corruption, whose offset is reported.
 pub fn judge_log(path: &Path, seen: &mut dyn FnMut(u64)) -> Result<LogEnd, StorageError> {
     let mut reader = LogReader::open(&StdFs, path.to_owned(), Source::Memory)?;
     loop {
@@ -187,16 +187,16 @@ pub fn judge_log(path: &Path, seen: &mut dyn FnMut(u64)) -> Result<LogEnd, Stora
     }
 }
 
-/// The first bytes of a new log file, as Apache writes them.
+/// Returns the header of a new log file as Apache writes it, without a watermark.
 #[must_use]
 pub fn file_header() -> [u8; HEADER_LEN] {
     [b'Z', b'K', b'L', b'G', 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0]
 }
 
-/// Appends a record with its right checksum to `out`.
+/// Frames the serialized transaction `raw` as a log record, with a fresh checksum, and appends it to `out`.
 ///
 /// # Panics
-/// A body that is longer than a record that was read can be.
+/// Panics if `raw` is 4 GiB or longer, which no record read from a log can be.
 pub fn encode_record(raw: &[u8], out: &mut Vec<u8>) {
     encode(raw, out);
 }

@@ -1,4 +1,4 @@
-//! A state of the past: the files that a start would read, up to a transaction.
+//! Read-only replay of a data directory up to a given zxid, and listing of its files.
 
 use std::path::{Path, PathBuf};
 
@@ -15,20 +15,20 @@ use crate::txnlog::format as log_format;
 use crate::txnlog::recover::LogChain;
 use crate::{files, inspect::SnapshotFile};
 
-/// Where a replay began and ended.
+/// The zxids at which a replay started and ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replayed {
-    /// The snapshot that it began with; `None`: there is neither a snapshot nor a transaction.
+    /// The zxid of the snapshot that was loaded, or `None` if the directory has neither a snapshot nor a transaction.
     pub snapshot: Option<Zxid>,
-    /// The last transaction in the state.
+    /// The last zxid in the replayed state.
     pub last: Zxid,
 }
 
-/// Reads snapshot and log into `sink` as a start would, up to and with `limit`. `data` and `log` are the directories
-/// that have the files themselves.
+/// Loads a snapshot and replays the log into `sink` as recovery does, up to and including `limit`. `data` and `log`
+/// directly contain the files (usually the `version-2` directories).
 ///
 /// # Errors
-/// What a start would refuse, with file and offset.
+/// Fails on an I/O error, or on damage that recovery would reject.
 pub fn replay<F: Fs>(
     fs: &F,
     data: &Path,
@@ -51,20 +51,20 @@ pub fn replay<F: Fs>(
     })
 }
 
-/// The directory with the files, whether `dir` is the one of the configuration or that one itself.
+/// Returns the `version-2` subdirectory of `dir` if it exists, and otherwise `dir` itself.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn version_dir(dir: &Path) -> Result<PathBuf, StorageError> {
     let below = dir.join(crate::storage::SUBDIR);
     let there = StdFs.is_dir(&below).on("access", &below)?;
     Ok(if there { below } else { dir.to_owned() })
 }
 
-/// The snapshots in a directory, newest first.
+/// Lists the snapshots in a directory, newest first.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
     let mut found = Vec::new();
     for name in files::snapshots(&StdFs, dir)? {
@@ -80,12 +80,13 @@ pub fn snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
     Ok(found)
 }
 
-/// The transactions from `first` through `last` in the log of a server, which may run: what it has not written yet is
-/// missing, and its last write can look damaged while it is under way. The first transaction that comes is later than
-/// `first` when the log begins later.
+/// Iterates over the logged transactions from `first` through `last`. Starts later than `first` if the log does.
+///
+/// The server may be running. Transactions that it has not written yet are then missing, and a write in progress can
+/// look like corruption.
 ///
 /// # Errors
-/// The system's.
+/// Fails if the directory cannot be listed.
 pub fn transactions<F: Fs>(
     fs: &F,
     log: &Path,
@@ -98,10 +99,10 @@ pub fn transactions<F: Fs>(
     Ok(TxnIter::over(chain.unanchored().up_to(last)))
 }
 
-/// Whether a directory has a snapshot or a log.
+/// Whether `dir` exists and contains a snapshot or a log file.
 ///
 /// # Errors
-/// The system's.
+/// Fails on an I/O error.
 pub fn has_data(dir: &Path) -> Result<bool, StorageError> {
     if !StdFs.is_dir(dir).on("access", dir)? {
         return Ok(false);
@@ -109,7 +110,7 @@ pub fn has_data(dir: &Path) -> Result<bool, StorageError> {
     Ok(!files::snapshots(&StdFs, dir)?.is_empty() || !files::logs(&StdFs, dir)?.is_empty())
 }
 
-/// The zxid in the name of a snapshot or log file, as any server writes it; `None` for other files.
+/// Parses the zxid from the name of a snapshot or log file. Returns `None` for any other name.
 #[must_use]
 pub fn zxid_in_name(name: &str) -> Option<Zxid> {
     let snapshot = snap_format::parse_name(name).map(|name| name.zxid);

@@ -1,4 +1,4 @@
-//! A whole data directory: what is in it, and what a start would make of it.
+//! A dry run of recovery: lists a data directory and reports the state that a server would start with.
 
 use std::path::{Path, PathBuf};
 
@@ -14,60 +14,61 @@ use crate::txnlog::format as log_format;
 use crate::txnlog::recover::TornTail;
 use crate::{durable, epochs, files, outvoted};
 
-/// Longest `myid` that is read, bytes.
+/// Maximum size of the `myid` file in bytes.
 const MYID_LEN_MAX: u64 = 64;
 
-/// A snapshot file.
+/// Metadata of a snapshot file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotFile {
-    /// Its path.
+    /// The path of the snapshot file.
     pub path: PathBuf,
-    /// The zxid in its name.
+    /// The zxid in the file name.
     pub zxid: Zxid,
-    /// Length, bytes.
+    /// The file size in bytes.
     pub len: u64,
-    /// Whether it was written to its end, by the looks of it.
+    /// Whether the file ends with the snapshot end marker. Checksums are not verified. Always false for a compressed
+    /// file.
     pub complete: bool,
-    /// Whether it is compressed: its end does not tell whether it is whole.
+    /// Whether the file is compressed, in which case its last bytes do not show whether it is complete.
     pub compressed: bool,
 }
 
-/// A log file.
+/// Metadata of a transaction log file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogFile {
-    /// Its path.
+    /// The path of the log file.
     pub path: PathBuf,
-    /// The zxid in its name.
+    /// The zxid in the file name, which is that of the first record.
     pub zxid: Zxid,
-    /// Length, bytes, with what is reserved.
+    /// The file size in bytes, including preallocated space.
     pub len: u64,
 }
 
-/// What is in a data directory.
+/// The files in a data directory, and the result that recovery would have.
 #[derive(Debug)]
 pub struct Survey {
     /// The first line of `myid`.
     pub my_id: Option<String>,
-    /// Newest first.
+    /// The snapshot files, newest first.
     pub snapshots: Vec<SnapshotFile>,
-    /// Oldest first.
+    /// The log files, oldest first.
     pub logs: Vec<LogFile>,
-    /// The snapshot that a start would load.
+    /// The zxid of the snapshot that recovery would load.
     pub start_snapshot: Option<Zxid>,
-    /// The last transaction that a start would come to.
+    /// The last zxid that recovery would reach.
     pub last: Zxid,
-    /// An interrupted write that the next start cuts off.
+    /// A torn write at the end of the log, which the next recovery truncates.
     pub torn: Option<TornTail>,
-    /// `acceptedEpoch`, or what follows from the last transaction.
+    /// The value of `acceptedEpoch`, or the epoch of the last transaction if the file is missing.
     pub accepted_epoch: Option<Epoch>,
-    /// `currentEpoch`, or what follows from the last transaction.
+    /// The value of `currentEpoch`, or the epoch of the last transaction if that is later or the file is missing.
     pub current_epoch: Option<Epoch>,
 }
 
-/// Lists a data directory and reads what a start would read, into `sink`.
+/// Lists a data directory and replays it into `sink` as recovery would, without modifying anything.
 ///
 /// # Errors
-/// What a start would refuse, with file and offset.
+/// Fails on an I/O error, or on damage that recovery would reject.
 pub fn survey(
     data_dir: &Path,
     log_dir: &Path,

@@ -1,12 +1,11 @@
-//! Compressed snapshots (`SnapStream`): gzip, and the container of snappy-java.
+//! Reads compressed snapshots (Apache's `SnapStream`): gzip, and the stream format of snappy-java.
 //!
 //! ```text
 //! .gz       an ordinary gzip file
 //! .snappy   82 "SNAPPY" 00, int version 1, int lowest compatible version 1, then chunks:
 //!           int length, that many bytes of raw snappy
 //! ```
-//! They are read, not written: a server that writes plain snapshots reads and leaves a directory with
-//! both kinds, as Apache does.
+//! Quorate writes only uncompressed snapshots. As in Apache, a directory may contain both kinds.
 
 use std::io::{self, Read};
 
@@ -14,20 +13,20 @@ use flate2::read::MultiGzDecoder;
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER_LEN: usize = MAGIC.len() + 8;
-/// Longest chunk that is read, compressed or not. snappy-java writes 32 KiB by default and lets
-/// people choose up to 512 MiB, which nobody does.
+/// Maximum chunk length in bytes, before and after decompression. snappy-java defaults to 32 KiB; its own maximum of
+/// 512 MiB is not used in practice.
 const CHUNK_LEN_MAX: usize = 64 << 20;
 
-/// How a snapshot is compressed, as its name's last part says.
+/// The compression format of a snapshot, given by its file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compression {
-    /// `.gz`
+    /// A snapshot with the extension `.gz`.
     Gzip,
-    /// `.snappy`
+    /// A snapshot with the extension `.snappy`.
     Snappy,
 }
 
-/// The uncompressed bytes of a file.
+/// A reader that yields the decompressed bytes of a snapshot file.
 pub(crate) enum Source<R> {
     Plain(R),
     Gzip(Box<MultiGzDecoder<R>>),
@@ -54,7 +53,7 @@ impl<R: Read> Read for Source<R> {
     }
 }
 
-/// Reads the container of snappy-java.
+/// Decompresses the chunked stream format of snappy-java.
 pub(crate) struct Snappy<R> {
     reader: R,
     began: bool,
@@ -72,7 +71,7 @@ impl<R: Read> Snappy<R> {
         }
     }
 
-    /// Reads the next chunk; false at the end of the file.
+    /// Reads and decompresses the next chunk. Returns false at the end of the file.
     fn next_chunk(&mut self) -> io::Result<bool> {
         if !self.began {
             let mut header = [0; HEADER_LEN];
@@ -122,7 +121,8 @@ fn bad(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Decompresses one block of raw snappy: a length, then literals and copies of what came before.
+/// Decompresses a raw snappy block: the uncompressed length, then literals and back-references. Returns `None` if the
+/// block is malformed.
 fn decompress(raw: &[u8]) -> Option<Vec<u8>> {
     let mut input = raw;
     let len = varint(&mut input)?;
@@ -159,7 +159,8 @@ fn decompress(raw: &[u8]) -> Option<Vec<u8>> {
     (out.len() == len).then_some(out)
 }
 
-/// Repeats `len` bytes that stand `offset` before the end; they may overlap with what is written.
+/// Expands a back-reference: appends `len` bytes starting `offset` bytes before the end of `out`. Source and
+/// destination may overlap.
 fn copy(out: &mut Vec<u8>, offset: usize, len: usize, max: usize) -> Option<()> {
     let from = out.len().checked_sub(offset)?;
     if out.len() + len > max {
@@ -172,7 +173,8 @@ fn copy(out: &mut Vec<u8>, offset: usize, len: usize, max: usize) -> Option<()> 
     Some(())
 }
 
-/// A little-endian number of `n` bytes: `Some(None)` at the end, `None` when it is cut.
+/// Reads a little-endian integer of `n` bytes. Returns `Some(None)` if the input is empty, and `None` if it is too
+/// short.
 fn take(input: &mut &[u8], n: usize) -> Option<Option<usize>> {
     if input.is_empty() {
         return Some(None);
@@ -201,10 +203,10 @@ mod tests {
 
     #[test]
     fn literals_and_copies() {
-        // "abcd", then 8 bytes from 4 before, then a literal.
+        // The literal "abcd", a copy of 8 bytes at offset 4, then the literal "!".
         let raw = [13, 3 << 2, b'a', b'b', b'c', b'd', (4 << 2) | 1, 4, 0, b'!'];
         assert_eq!(decompress(&raw).as_deref(), Some(&b"abcdabcdabcd!"[..]));
-        // A copy that repeats a single byte.
+        // The literal "x", then an overlapping copy that repeats it five times.
         let raw = [6, 0, b'x', (4 << 2) | 2, 1, 0];
         assert_eq!(decompress(&raw).as_deref(), Some(&b"xxxxxx"[..]));
     }
@@ -236,7 +238,7 @@ mod tests {
         assert!(cut.read_to_string(&mut text).is_err());
     }
 
-    /// Compresses by hand: pieces of every kind that snappy has, and what they stand for.
+    /// Builds a raw snappy block element by element, together with its expected decompressed output.
     #[derive(Default)]
     struct Pieces {
         raw: Vec<u8>,
@@ -244,7 +246,7 @@ mod tests {
     }
 
     impl Pieces {
-        /// New bytes, their number in so many bytes of its own; 0: in the tag.
+        /// Appends a literal of `len` bytes. Its length is encoded in `wide` extra bytes, or in the tag if `wide` is 0.
         fn literal(&mut self, len: usize, wide: usize) {
             let fresh = (0..len).map(|n| u8::try_from(n * n % 251).unwrap());
             let fresh: Vec<u8> = fresh.collect();
@@ -255,7 +257,7 @@ mod tests {
             self.text.extend(fresh);
         }
 
-        /// Bytes from before, their place in so many bytes; 1: and in three bits of the tag.
+        /// Appends a back-reference whose offset is encoded in `wide` bytes, plus three bits of the tag if `wide` is 1.
         fn copy(&mut self, offset: usize, len: usize, wide: usize) {
             let tag = match wide {
                 1 => 1 | (len - 4) << 2 | offset >> 8 << 5,
@@ -284,13 +286,14 @@ mod tests {
 
     #[test]
     fn a_chunk_may_have_the_longest_length_compressed_or_not() {
-        // A varint of 2^26, and one literal of that length.
+        // A snappy block that declares 2^26 bytes and holds a single literal of that length.
         let mut raw = vec![0x80, 0x80, 0x80, 0x20, 63 << 2];
         raw.extend(&(CHUNK_LEN_MAX - 1).to_le_bytes()[..4]);
         raw.resize(raw.len() + CHUNK_LEN_MAX, 7);
         assert_eq!(decompress(&raw).map(|out| out.len()), Some(CHUNK_LEN_MAX));
 
-        // The chunk itself is missing, which is found only if its length is accepted.
+        // The file has a length but no chunk data, so an accepted length gives `UnexpectedEof` and a rejected one
+        // `InvalidData`.
         let error_at = |len: usize| {
             let len = u32::try_from(len).unwrap().to_be_bytes();
             let file = [&MAGIC[..], &[0; 8], &len].concat();
@@ -328,7 +331,7 @@ mod tests {
         let mut round = Pieces::default();
         round.literal(128, 1);
         assert_eq!(decompress(&round.chunk()), Some(round.text));
-        // More than was announced.
+        // A block that decompresses to more than its declared length is rejected.
         let mut more = pieces.chunk();
         more.extend([0, b'x']);
         assert_eq!(decompress(&more), None);

@@ -1,4 +1,4 @@
-//! Layout of a snapshot file (`FileSnap`, `SerializeUtils`).
+//! Layout of a snapshot file (Apache's `FileSnap` and `SerializeUtils`).
 //!
 //! ```text
 //! int magic "ZKSN", int version 2, long dbid -1
@@ -7,8 +7,8 @@
 //! long zxid, int digestVersion, long digest, SEAL        optional
 //! long lastProcessedZxid, SEAL                           optional
 //! ```
-//! A seal is the Adler-32 of every byte before it in a long, then the ustring "/". Which of the
-//! optional sections are there follows from the length alone; Apache decides by its settings.
+//! A seal is the Adler-32 checksum of all preceding bytes, stored as a long, followed by the ustring "/". Quorate
+//! infers from the remaining length which optional sections are present; Apache relies on its configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -16,25 +16,25 @@ use zk_wire::Zxid;
 
 use super::compressed::Compression;
 
-/// The header that is written; readers check the magic number only.
+/// The header of a snapshot file: magic number, version and dbid. Readers check only the magic number.
 pub(crate) const HEADER: [u8; 16] = [
     b'Z', b'K', b'S', b'N', 0, 0, 0, 2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
 ];
-/// Bytes of [`HEADER`] that a reader checks.
+/// Length of the magic number at the start of [`HEADER`].
 pub(crate) const MAGIC_LEN: usize = 4;
-/// Every complete snapshot ends so.
+/// The last bytes of every complete snapshot: the length-prefixed string "/".
 pub(crate) const END: [u8; 5] = [0, 0, 0, 1, b'/'];
-/// Checksum and [`END`].
+/// Length of a seal: an 8-byte checksum followed by [`END`].
 pub(crate) const SEAL_LEN: usize = 13;
-/// The digest section without its seal.
+/// Length of the digest section (zxid, digest version and digest), excluding its trailing checksum.
 pub(crate) const DIGEST_LEN: usize = 20;
-/// The section of the last processed zxid without its seal.
+/// Length of the `lastProcessedZxid` section, excluding its trailing checksum.
 pub(crate) const LAST_ZXID_LEN: usize = 8;
-/// Bytes behind the body when all sections are there.
+/// Number of bytes after the snapshot body when all optional sections are present.
 pub(crate) const TRAILER_LEN_MAX: usize =
     SEAL_LEN + DIGEST_LEN + SEAL_LEN + LAST_ZXID_LEN + SEAL_LEN;
 
-/// A seal over bytes with this Adler-32.
+/// Encodes the seal that ends a snapshot section: the Adler-32 checksum `adler`, followed by [`END`].
 pub(crate) fn seal(adler: u32) -> [u8; SEAL_LEN] {
     let mut out = [0; SEAL_LEN];
     let (sum, end) = out.split_at_mut(8);
@@ -48,7 +48,7 @@ pub(crate) fn path(dir: &Path, zxid: Zxid) -> PathBuf {
     dir.join(format!("snapshot.{:x}", zxid.as_u64()))
 }
 
-/// A snapshot as its file name tells.
+/// The parsed file name of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotName {
     pub(crate) zxid: Zxid,
@@ -56,7 +56,7 @@ pub(crate) struct SnapshotName {
     pub(crate) file: String,
 }
 
-/// Reads a file name; `None` when it is no snapshot's.
+/// Parses `snapshot.<hex zxid>` with an optional `.gz` or `.snappy` extension. Returns `None` for any other name.
 pub(crate) fn parse_name(name: &str) -> Option<SnapshotName> {
     let rest = name.strip_prefix("snapshot.")?;
     let (hex, compression) = match rest.split_once('.') {

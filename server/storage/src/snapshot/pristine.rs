@@ -1,7 +1,7 @@
-//! The state before any transaction, for the first snapshot of a new directory (`DataTree`).
+//! The initial tree, as in Apache's `DataTree`, which is written as `snapshot.0` of a new directory.
 //!
-//! A log is never without a snapshot below it: a log alone could as well be what is left of a
-//! directory that lost its snapshots, and Apache refuses it.
+//! A log always has a snapshot to start from. A log alone could mean that the snapshots were lost, and Apache rejects
+//! such a directory.
 
 use std::path::Path;
 
@@ -16,10 +16,10 @@ use crate::durable;
 use crate::error::StorageError;
 use crate::fs::Fs;
 
-/// Length of the file `snapshot.0`.
+/// Length in bytes of a `snapshot.0` that holds only the initial tree.
 pub(crate) const FILE_LEN: u64 = 478;
 
-/// The body of `snapshot.0`: the nodes that every server has.
+/// Serializes the body of `snapshot.0`, which has only the built-in znodes.
 pub(crate) fn body() -> Bytes {
     let read_only = [Acl::world(perms::READ)];
     let mut w = BodyWriter::new([].into_iter(), &[(1, &read_only)]);
@@ -35,7 +35,7 @@ pub(crate) fn body() -> Bytes {
     w.finish()
 }
 
-/// The pieces of that body.
+/// Passes each snapshot item of the initial tree to the callback.
 pub(crate) fn items(
     take: &mut dyn FnMut(SnapshotItem) -> Result<(), String>,
 ) -> Result<(), String> {
@@ -50,7 +50,7 @@ pub(crate) fn items(
     }
 }
 
-/// Writes `snapshot.0`, durably.
+/// Durably writes `snapshot.0` with the initial tree.
 pub(crate) fn write<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
     let tmp = dir.join("quorate-pristine.tmp");
     let sections = Sections {

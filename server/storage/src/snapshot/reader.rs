@@ -1,4 +1,4 @@
-//! Reads a snapshot file piece by piece and checks all of its seals.
+//! A streaming reader for snapshot files that verifies all their checksums.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -16,30 +16,31 @@ use super::format::{
 use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
-/// What is read at once: little enough to be in the cache of the processor while it is parsed.
+/// Bytes per read, small enough to stay in the CPU cache during parsing.
 const CHUNK_LEN: usize = 256 << 10;
-/// Longest path or data that is read from a snapshot.
+/// Maximum length in bytes of a znode path or znode data in a snapshot.
 const FIELD_LEN_MAX: usize = 64 << 20;
 
-/// What stands behind the body.
+/// The optional sections that follow the body of a snapshot file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Trailer {
-    /// zxid and digest of the last transaction that is in the tree.
+    /// The zxid of the last transaction in the tree, and the tree digest at that zxid.
     pub(crate) digest: Option<(Zxid, u64)>,
-    /// The last transaction at the end of the dump.
+    /// The last processed zxid at the time when the snapshot was finished.
     pub(crate) last_zxid: Option<Zxid>,
 }
 
 impl Trailer {
-    /// The last transaction that the tree may hold, given the file's name.
+    /// Returns the highest zxid that the snapshot may contain, given the zxid `name` in its file name.
     pub(crate) fn holds_up_to(&self, name: Zxid) -> Zxid {
         let digest = self.digest.map_or(name, |(zxid, _)| zxid);
-        // A leader names its first snapshot after its epoch; the sections are older then.
+        // The name can be higher than the trailer's zxids: a leader names its first snapshot after the start of its
+        // epoch.
         name.max(digest).max(self.last_zxid.unwrap_or(name))
     }
 }
 
-/// Whether a file looks complete by its length and last bytes.
+/// Whether the file ends with the snapshot end marker. Does not verify checksums.
 pub(crate) fn looks_complete<F: Fs>(fs: &F, path: &Path) -> Result<bool, StorageError> {
     let len = fs.len(path).on("access", path)?.unwrap_or(0);
     // #[gamma::skip(relational.lt_to_le, reason = "no snapshot is as short as ten bytes")]
@@ -54,15 +55,15 @@ pub(crate) fn looks_complete<F: Fs>(fs: &F, path: &Path) -> Result<bool, Storage
     Ok(end == END)
 }
 
-/// The last transaction that the end of a file names, when that end looks whole. The rest of the file is not
-/// looked at, so this is a hint and no more.
+/// Reads the zxid from the digest section at the end of a snapshot, if the trailer is well-formed. No checksum is
+/// verified, so the result is only a hint.
 pub(crate) fn last_txn<F: Fs>(fs: &F, path: &Path) -> Result<Option<Zxid>, StorageError> {
     let len = fs.len(path).on("access", path)?.unwrap_or(0);
     let start = len.saturating_sub(TRAILER_LEN_MAX as u64);
     let mut end = Vec::new();
     let mut input = fs.open_read(path, start).on("open", path)?;
     input.read_to_end(&mut end).on("read", path)?;
-    // Behind the digest there may be a section with the zxid at the end of the dump.
+    // Try both trailer layouts: with and without a `lastProcessedZxid` section after the digest.
     for behind in [LAST_ZXID_LEN + SEAL_LEN, 0] {
         let sealed = end.len().checked_sub(behind).and_then(|at| end.get(..at));
         let Some((body, digest)) =
@@ -79,7 +80,8 @@ pub(crate) fn last_txn<F: Fs>(fs: &F, path: &Path) -> Result<Option<Zxid>, Stora
     Ok(None)
 }
 
-/// Reads a whole snapshot and gives its items in order. They may only be trusted after success.
+/// Reads a snapshot file and passes its items to `item` in order. The checksums come last, so the items are valid only
+/// if the call succeeds.
 pub(crate) fn read<F: Fs>(
     fs: &F,
     path: &Path,
@@ -89,7 +91,7 @@ pub(crate) fn read<F: Fs>(
     read_at(fs, path, compression, &mut |_, next| item(next))
 }
 
-/// The same, with the offset of each item.
+/// Like [`read`], but also passes the offset of each snapshot item.
 pub(crate) fn read_at<F: Fs>(
     fs: &F,
     path: &Path,
@@ -100,7 +102,8 @@ pub(crate) fn read_at<F: Fs>(
     read_stream(path, compression, len, || fs.open_read(path, 0), item)
 }
 
-/// The same from a stream of `len` bytes. A compressed one is opened twice.
+/// Reads a snapshot from a stream of `len` bytes, passing each item with its offset. `open` is called twice for a
+/// compressed snapshot.
 pub(crate) fn read_stream<R: Read>(
     path: &Path,
     compression: Option<Compression>,
@@ -132,16 +135,17 @@ pub(crate) fn read_stream<R: Read>(
 struct Input<R> {
     path: PathBuf,
     reader: Source<R>,
-    /// Uncompressed.
+    /// The uncompressed length of the snapshot.
     file_len: u64,
-    /// Where the file is read into.
+    /// Scratch buffer for each read from the file.
     chunk: Vec<u8>,
-    /// Read, not parsed.
+    /// Bytes that were read but not yet parsed.
     buf: BytesMut,
     read: u64,
-    /// Over everything before `tail`.
+    /// The running checksum of all bytes read before `tail`.
     adler: Adler32,
-    /// The last bytes of the file, kept for the seals.
+    /// The last `TRAILER_LEN_MAX` bytes of the file, which are added to the checksum only once the trailer's layout is
+    /// known.
     tail: Vec<u8>,
 }
 
@@ -155,7 +159,8 @@ impl<R: Read> Input<R> {
         let open = || open().on("open", path);
         let file_len = match compression {
             None => len,
-            // Where the seals begin is known from the end only. It tells as well whether all can be read.
+            // Decompress once to learn the length, which is needed to locate the trailer. This pass also validates the
+            // compressed stream.
             Some(_) => {
                 let mut source = Source::new(open()?, compression);
                 std::io::copy(&mut source, &mut std::io::sink())
@@ -174,19 +179,19 @@ impl<R: Read> Input<R> {
         })
     }
 
-    /// Where the next byte to parse stands.
+    /// Returns the file offset of the next byte to parse.
     fn offset(&self) -> u64 {
         self.read - self.buf.len() as u64
     }
 
-    /// Where `tail` begins.
+    /// Returns the earliest file offset at which the trailer can start. Later bytes are kept in `tail`.
     // #[gamma::skip(fn_value, reason = "only the speed")]
     fn tail_start(&self) -> u64 {
         self.file_len.saturating_sub(TRAILER_LEN_MAX as u64)
     }
 
-    /// Reads on; false at the end. Reads as much again as is buffered, since what is buffered is
-    /// one field that is not complete.
+    /// Reads more input into `buf`, and returns false at the end of the file. The read size grows with `buf`, which
+    /// holds one incomplete field.
     fn more(&mut self) -> Result<bool, StorageError> {
         let room = CHUNK_LEN.max(self.buf.len());
         // #[gamma::skip(relational.lt_to_le, reason = "grows by nothing")]
@@ -227,7 +232,7 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// Checks the seals and reads the sections between them.
+    /// Parses the optional sections after the snapshot body and verifies all checksums.
     fn trailer(mut self) -> Result<Trailer, StorageError> {
         while self.more()? {
             // #[gamma::skip(relational.gt_to_ge, reason = "no trailer has this length")]
@@ -243,7 +248,8 @@ impl<R: Read> Input<R> {
             Some(n) if n == DIGEST_LEN + LAST_ZXID_LEN + 2 * SEAL_LEN => (true, true),
             _ => return Err(self.corrupt("the data after the tree has an unknown format")),
         };
-        // The lengths above put the end of the body into `tail`.
+        // The trailer is at most `TRAILER_LEN_MAX` bytes, so `tail` may start with body bytes that are not yet
+        // checksummed.
         let skip = usize::try_from(self.offset().saturating_sub(self.tail_start())).unwrap_or(0);
         let body_end = self.tail.get(..skip).unwrap_or_default();
         self.adler.write(body_end);
@@ -289,7 +295,7 @@ impl<R: Read> Input<R> {
     }
 }
 
-/// What went wrong while a file was uncompressed: its content, unless the system says otherwise.
+/// Maps a decompression error to `Corrupt` if the data is invalid or truncated, and to `Io` otherwise.
 fn unpacked(path: &Path, offset: u64, e: std::io::Error) -> StorageError {
     use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
     if matches!(e.kind(), InvalidData | InvalidInput | UnexpectedEof) {

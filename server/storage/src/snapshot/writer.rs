@@ -1,4 +1,4 @@
-//! Writes a snapshot file in one go; the caller gives it its final name.
+//! Writes and syncs a snapshot file. The caller renames it to its final name.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -12,25 +12,26 @@ use super::format::{DIGEST_LEN, HEADER, seal};
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile as _};
 
-/// Bytes that may wait in the system's memory: more would keep the log waiting when they are written at last.
+/// Maximum bytes written between fsyncs of a snapshot. Flushing more dirty pages at once would stall the transaction
+/// log.
 const UNSYNCED_MAX: u64 = 1 << 20;
 
-/// The body of a snapshot, piece by piece.
+/// The serialized body of a snapshot, as a sequence of chunks.
 pub(crate) type Pieces = Box<dyn Iterator<Item = Bytes> + Send>;
 
-/// What a snapshot says about its state.
+/// The values for the sections that follow the body of a snapshot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sections {
-    /// zxid and digest of the tree.
+    /// The tree digest, and the zxid at which it was computed.
     pub(crate) digest: (Zxid, u64),
-    /// The last transaction in it.
+    /// The zxid of the last transaction in the snapshot.
     pub(crate) last_zxid: Zxid,
 }
 
-/// Writes the bytes of a snapshot file, for those who keep it elsewhere; gives their number.
+/// Writes a complete snapshot file to an arbitrary writer, such as a download, and returns its length in bytes.
 ///
 /// # Errors
-/// Those of `to`.
+/// Fails if writing to `to` fails.
 pub fn file(
     to: &mut impl Write,
     body: impl IntoIterator<Item = Bytes>,
@@ -49,7 +50,7 @@ pub fn file(
     Ok(len)
 }
 
-/// Writes and syncs the file `path`.
+/// Writes a snapshot to `path` and fsyncs the file, but not its directory.
 pub(crate) fn write<F: Fs>(
     fs: &F,
     path: &Path,
@@ -71,7 +72,7 @@ pub(crate) fn write<F: Fs>(
     file.sync().on("sync", path)
 }
 
-/// Gives the bytes of a snapshot file to `put`, in their order.
+/// Serializes a snapshot file (header, body, trailer and checksums) and passes the bytes to `put` in order.
 fn emit<E>(
     body: impl IntoIterator<Item = Bytes>,
     sections: Sections,

@@ -1,35 +1,35 @@
-//! Layout of a log file (`FileTxnLog`, `FileHeader`).
+//! Layout of a log file (Apache's `FileTxnLog` and `FileHeader`).
 //!
 //! ```text
 //! int magic "ZKLG", int version 2, long dbid
 //! { long adler32(body), int length, body, byte 'B' }*        body as in zk_wire::txn
 //! zeros up to the preallocated length
 //! ```
-//! Apache writes 0 as dbid and never looks at it. Here it holds the watermark: a place up to which
-//! the file was durable some time ago, in pages, plus one, twice. The second copy tells a watermark
-//! that was itself torn.
+//! Apache writes 0 as dbid and never reads it. Quorate stores the watermark there: an offset up to which the file is
+//! known to have been synced. It is encoded as the number of whole 4 KiB pages plus one, in both halves of the field,
+//! so that a torn write of the field can be detected.
 
 use std::path::{Path, PathBuf};
 
 use simd_adler32::adler32;
 use zk_wire::Zxid;
 
-/// Bytes before the first record.
+/// Length of the log file header in bytes.
 pub(crate) const HEADER_LEN: usize = 16;
-/// Bytes before the body of a record.
+/// Length of the checksum and length fields that precede each record body.
 pub(crate) const PREFIX_LEN: usize = 12;
-/// Ends each record.
+/// The marker byte that ends each log record.
 pub(crate) const END_OF_RECORD: u8 = b'B';
-/// Longest body that is read; Apache's own limit is jute.maxbuffer twice, 2 MiB by default.
+/// Maximum length of a record body in bytes. Apache's limit is twice `jute.maxbuffer`, 2 MiB by default.
 pub const BODY_LEN_MAX: u32 = 64 << 20;
 const MAGIC: [u8; 4] = *b"ZKLG";
 
-/// Unit of the watermark.
+/// Granularity in bytes of the durability watermark in the log header.
 const PAGE_LEN: u64 = 4096;
-/// Where the watermark stands in the header.
+/// Byte offset of the watermark (the `dbid` field) in the log header.
 pub(crate) const WATERMARK_AT: u64 = 8;
 
-/// The header of a file that is durable up to `end`.
+/// Builds a log header whose watermark says that the file is durable up to offset `end`.
 pub(crate) fn header(end: u64) -> [u8; HEADER_LEN] {
     let mut out = [b'Z', b'K', b'L', b'G', 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0];
     if let Some(field) = out.last_chunk_mut::<8>() {
@@ -38,14 +38,15 @@ pub(crate) fn header(end: u64) -> [u8; HEADER_LEN] {
     out
 }
 
-/// The field at [`WATERMARK_AT`].
+/// Encodes the offset `end`, rounded down to a page, as the header field at [`WATERMARK_AT`].
 pub(crate) fn watermark_field(end: u64) -> [u8; 8] {
     let pages = u32::try_from(end / PAGE_LEN).unwrap_or(u32::MAX - 1);
     let number = u64::from(pages + 1);
     (number << 32 | number).to_be_bytes()
 }
 
-/// The watermark of a header; `None` when the writer kept none.
+/// Decodes the offset up to which a log file is known to be durable. Returns `None` if the header has no watermark
+/// (Apache's files), and 0 if the field is torn.
 pub(crate) fn watermark(header: &[u8]) -> Option<u64> {
     let field = u64::from_be_bytes(*header.last_chunk::<8>()?);
     let (high, low) = (field >> 32, field & 0xffff_ffff);
@@ -56,17 +57,17 @@ pub(crate) fn watermark(header: &[u8]) -> Option<u64> {
     }
 }
 
-/// Whether bytes begin with the magic number; Apache checks neither version nor dbid.
+/// Whether `raw` starts with the log magic number. Like Apache, ignores the version and dbid.
 pub(crate) fn is_header(raw: &[u8]) -> bool {
     raw.starts_with(&MAGIC)
 }
 
-/// What stands before a body.
+/// The checksum and length fields that precede a record body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Prefix {
-    /// Adler-32 in a long.
+    /// The Adler-32 checksum of the record body, widened to 64 bits.
     pub(crate) checksum: u64,
-    /// As read; may be nonsense.
+    /// The body length as read from the file, not yet validated.
     pub(crate) len: i32,
 }
 
@@ -79,12 +80,12 @@ impl Prefix {
         }
     }
 
-    /// Zeros: nothing was written here.
+    /// Whether the prefix is all zeros, as in preallocated space that was never written.
     pub(crate) fn is_blank(self) -> bool {
         self.checksum == 0 && self.len == 0
     }
 
-    /// The length of the body, when a body can have it.
+    /// Returns the body length, or `None` if it is outside `1..=BODY_LEN_MAX`.
     pub(crate) fn body_len(self) -> Option<u32> {
         u32::try_from(self.len)
             .ok()
@@ -99,7 +100,7 @@ impl Prefix {
 /// Appends a framed record to `out`.
 ///
 /// # Panics
-/// A body of more than [`BODY_LEN_MAX`] bytes, which the writer refuses before.
+/// Panics if the body is 4 GiB or longer. The writer rejects anything above [`BODY_LEN_MAX`] beforehand.
 pub(crate) fn encode_record(body: &[u8], out: &mut Vec<u8>) {
     let len = u32::try_from(body.len()).expect("the writer bounds bodies");
     out.extend_from_slice(&u64::from(adler32(&body)).to_be_bytes());
@@ -113,15 +114,16 @@ pub(crate) fn path(dir: &Path, first: Zxid) -> PathBuf {
     dir.join(format!("log.{:x}", first.as_u64()))
 }
 
-/// The zxid in a file name, when it is a log's.
+/// Parses the zxid from a file name `log.<hex zxid>`. Returns `None` for any other name.
 pub(crate) fn parse_name(name: &str) -> Option<Zxid> {
     let hex = name.strip_prefix("log.")?;
     let zxid = u64::from_str_radix(hex, 16).ok()?;
-    // Other spellings of a number are not what any server writes.
+    // Accept only the canonical form that servers write: lowercase hex without a sign or leading zeros.
     (format!("{zxid:x}") == hex).then_some(Zxid::from_u64(zxid))
 }
 
-/// Whether `next` may stand behind `last`: one more, or the first of a later epoch.
+/// Whether `next` may directly follow `last` in a log: the next counter of the same epoch, or counter 1 of a later
+/// epoch.
 #[must_use]
 pub fn follows(last: Zxid, next: Zxid) -> bool {
     if next.epoch() == last.epoch() {

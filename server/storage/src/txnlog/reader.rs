@@ -1,18 +1,17 @@
-//! Reads one log file record by record, in bounded memory; never repairs what it reads.
+//! Reads one log file record by record, in bounded memory, without modifying it.
 //!
-//! What stands behind the last good record is judged here: nothing (zeros up to the end), a torn
-//! write, or damage. A torn write is the last thing in its file and no complete record comes behind
-//! it; nobody can have learned that it is durable. Everything else is damage, because records that
-//! somebody may have been promised are unreadable. That includes a last record that lacks no part
-//! and is wrong all the same: a crash leaves bytes out, it does not change them. A record inside the data of
-//! the torn one is not behind it: the fields of the torn transaction tell how far it reaches.
+//! The bytes after the last valid record are a clean end (only zeros), a torn write or damage. A torn write is an
+//! incomplete record at the end of the file, with no valid record after it. It was never synced, so it was never
+//! acknowledged. Anything else is damage, because acknowledged records may be unreadable. This includes a complete last
+//! record with a wrong checksum: a crash omits bytes, but does not alter them. Bytes that look like a record inside the
+//! torn transaction's data do not count as a later record; the transaction's own fields show how far it extends.
 //!
-//! A batch of records is written at once, and of its sectors any may reach the disk before a power
-//! loss: then records that are whole stand behind one that is not. This too counts as torn, but only
-//! behind the watermark and when a sector of zeros, one that was never written, is the cause.
+//! A batch of records is written at once, and any subset of its sectors may reach the disk before a power loss. Valid
+//! records can then follow an incomplete one. This also counts as a torn write, but only at or after the watermark (the
+//! offset known to be synced), and only if the incomplete record overlaps an all-zero, unwritten sector.
 //!
-//! What a start may promise again is read [`Source::Disk`]: behind the watermark, or from the beginning where
-//! there is none.
+//! Recovery reads with [`Source::Disk`], which bypasses the page cache from the watermark on, or for the whole file if
+//! it has no watermark.
 
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -26,58 +25,59 @@ use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
 const BUFFER_LEN: usize = 256 << 10;
-/// Most bytes that are examined behind the last good record: the longest record, and the sectors that it shares.
+/// Maximum bytes examined after the last valid record: the longest possible record, plus a partial sector at each end.
 const EXAMINED_LEN_MAX: usize = BODY_LEN_MAX as usize + 2 * SECTOR_LEN;
 
-/// Bytes of the digest that ends a transaction.
+/// Length in bytes of the digest at the end of a serialized transaction.
 const DIGEST_LEN: usize = 12;
 
-/// How far the next whole record is looked for behind damage: several of the usual size.
+/// Maximum distance in bytes to search for the next valid record after damage. Covers several records of the usual
+/// maximum size.
 const SKIPPED_LEN_MAX: u64 = 16 << 20;
 
-/// The smallest unit that a disk writes.
+/// The smallest unit that a disk writes, in bytes.
 const SECTOR_LEN: usize = 512;
 
-/// Where the bytes of a log come from.
+/// Selects whether a log file is read through the page cache or from the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// As the system shows them, which may be more than the disk has.
+    /// Read through the page cache, which may hold data that never reached the disk.
     Memory,
-    /// Those that may not be durable are read from the disk itself.
+    /// Bypass the page cache for the part of the file that is not known to be durable.
     Disk,
 }
 
-/// What comes next in a file.
+/// The result of reading the next record of a log file.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// A record whose checksum is right.
+    /// A record with a valid checksum.
     Record {
-        /// The body.
+        /// The serialized transaction.
         raw: Bytes,
-        /// Where the next record begins.
+        /// The file offset just past this record.
         end: u64,
     },
-    /// No more records.
+    /// The file has no more valid records.
     End {
-        /// Where the next record would begin; 0 when the header is not complete.
+        /// The offset at which the valid records end, or 0 if the file header is incomplete.
         at: u64,
-        /// What was torn there, if anything.
+        /// A description of the torn write after the last valid record, if any.
         torn: Option<&'static str>,
     },
 }
 
 type Input = BufReader<Box<dyn Read + Send>>;
 
-/// One open log file.
+/// A sequential reader of the records in one log file.
 pub(crate) struct LogReader<F: Fs> {
     fs: F,
     path: PathBuf,
     input: Input,
-    /// From here on the disk is read.
+    /// The file offset from which reads bypass the page cache; `u64::MAX` for never.
     disk_from: u64,
     file_len: u64,
     offset: u64,
-    /// See [`format`]; `None` in files of Apache.
+    /// The offset up to which the file is known to have been synced. `None` for files written by Apache.
     watermark: Option<u64>,
     /// The zxid of the last record that was read.
     last: Option<Zxid>,
@@ -88,7 +88,7 @@ impl<F: Fs> LogReader<F> {
         let file_len = fs.len(&path).on("access", &path)?.unwrap_or(0);
         let disk_from = match source {
             Source::Memory => u64::MAX,
-            // What the watermark says was true when it was written, whether the disk has it or not.
+            // A cached watermark is safe to use: the data before it was synced before the watermark was written.
             Source::Disk => watermark_of(fs, &path)?.unwrap_or(0),
         };
         Ok(Self {
@@ -103,12 +103,12 @@ impl<F: Fs> LogReader<F> {
         })
     }
 
-    /// Where the next record begins.
+    /// Returns the file offset of the next record.
     pub(crate) fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// Reads the next record; after `End` it must not be called again.
+    /// Reads the next record. Must not be called again after it returns `Step::End`.
     pub(crate) fn next(&mut self) -> Result<Step, StorageError> {
         if self.offset == 0
             && let Some(end) = self.header()?
@@ -136,7 +136,7 @@ impl<F: Fs> LogReader<F> {
             return self.judge(prefix, "the file ends inside a record");
         }
         let mut body = vec![0; len as usize + 1];
-        // Less comes only from a file that shrinks meanwhile, and then the checksum is wrong.
+        // A short read means that the file shrank concurrently. The checks below then reject the record.
         self.fill(&mut body)?;
         let last = body.pop();
         if !prefix.matches(&body) {
@@ -155,8 +155,8 @@ impl<F: Fs> LogReader<F> {
         })
     }
 
-    /// Goes on with the next record that is whole, behind a place where [`LogReader::next`] found damage; false
-    /// when there is none near, or it is not one that `fits`.
+    /// Advances to the next valid record after [`LogReader::next`] reported damage. Returns false if there is none
+    /// within `SKIPPED_LEN_MAX` bytes, or if `fits` rejects its zxid.
     pub(crate) fn skip_damage(
         &mut self,
         fits: impl FnOnce(Zxid) -> bool,
@@ -178,12 +178,12 @@ impl<F: Fs> LogReader<F> {
         Ok(true)
     }
 
-    /// Whether the damage that [`LogReader::next`] found is in one record with nothing behind it.
+    /// Whether the damage that [`LogReader::next`] reported is a single corrupted record at the end of the file.
     pub(crate) fn ends_with_altered_record(&self) -> Result<bool, StorageError> {
         Ok(is_altered_record(&self.nonzero_rest()?, self.offset))
     }
 
-    /// Reads the file header; gives the end when there is none and nothing behind it.
+    /// Reads the file header. Returns `None` if it is valid, and `Step::End` if it is missing or torn.
     fn header(&mut self) -> Result<Option<Step>, StorageError> {
         let mut header = [0; HEADER_LEN];
         let got = self.fill(&mut header)?;
@@ -211,7 +211,8 @@ impl<F: Fs> LogReader<F> {
         }))
     }
 
-    /// Decides what the bytes from the current offset on are: see the head of this file.
+    /// Classifies the bytes from the current offset on as a clean end, a torn write or damage (an error). The module
+    /// documentation gives the rules.
     fn judge(&mut self, prefix: Prefix, why: &'static str) -> Result<Step, StorageError> {
         let rest = Bytes::from(self.nonzero_rest()?);
         if rest.is_empty() {
@@ -222,7 +223,7 @@ impl<F: Fs> LogReader<F> {
         }
         let reach = match prefix.body_len() {
             Some(len) => PREFIX_LEN + len as usize + 1,
-            // The beginning of the record never reached the disk: its length is not known.
+            // The record's prefix never reached the disk, so its length is unknown.
             None if prefix.is_blank() => rest.len(),
             None => PREFIX_LEN,
         };
@@ -235,7 +236,7 @@ impl<F: Fs> LogReader<F> {
         Err(self.corrupt(why))
     }
 
-    /// Whether `rest` is a prefix and the beginning of the transaction that comes next, and nothing else.
+    /// Whether `rest` is only a record prefix plus some or all of the transaction with the next expected zxid.
     fn is_next_transaction(&self, rest: &Bytes) -> bool {
         let body = rest.slice(PREFIX_LEN.min(rest.len())..);
         let name = self.path.file_name().and_then(|name| name.to_str());
@@ -247,7 +248,8 @@ impl<F: Fs> LogReader<F> {
             && match Txn::decode(body.clone()) {
                 Ok(txn) => body.len() <= txn.encode().len() + DIGEST_LEN,
                 Err(DecodeError::UnexpectedEnd) => true,
-                // A field that is longer than all bytes that are left.
+                // A field with a plausible length that exceeds the remaining bytes means that the transaction was cut
+                // short.
                 Err(DecodeError::UnreasonableLength(len)) => {
                     (1..i64::from(BODY_LEN_MAX)).contains(&len)
                 }
@@ -255,7 +257,7 @@ impl<F: Fs> LogReader<F> {
             }
     }
 
-    /// All bytes from the current offset to the last one that is not zero, or the first [`EXAMINED_LEN_MAX`] and one more.
+    /// Reads the rest of the file without its trailing zeros, capped at [`EXAMINED_LEN_MAX`] + 1 bytes.
     fn nonzero_rest(&self) -> Result<Vec<u8>, StorageError> {
         let mut input = input(&self.fs, &self.path, self.offset, self.disk_from)?;
         let mut rest = Vec::new();
@@ -302,14 +304,14 @@ impl<F: Fs> LogReader<F> {
 }
 
 fn last_nonzero(bytes: &[u8]) -> Option<usize> {
-    // Preallocated space is many megabytes of zeros. A loop without an early exit is vectorized.
+    // Fast path for megabytes of preallocated zeros: a fold without an early exit can be vectorized.
     if bytes.iter().fold(0, |all, byte| all | byte) == 0 {
         return None;
     }
     bytes.iter().rposition(|byte| *byte != 0)
 }
 
-/// The bytes of a file from `offset` on, those from `disk_from` on as the disk has them.
+/// Opens a reader at `offset` that uses the page cache before `disk_from` and bypasses it from there on.
 fn input<F: Fs>(fs: &F, path: &Path, offset: u64, disk_from: u64) -> Result<Input, StorageError> {
     let reader: Box<dyn Read + Send> = if disk_from == u64::MAX {
         Box::new(fs.open_read(path, offset).on("open", path)?)
@@ -323,7 +325,7 @@ fn input<F: Fs>(fs: &F, path: &Path, offset: u64, disk_from: u64) -> Result<Inpu
     Ok(BufReader::with_capacity(BUFFER_LEN, reader))
 }
 
-/// The watermark in the header of a file, if it has one.
+/// Reads the durability watermark from a log file's header, if it has one.
 // #[gamma::skip(all, reason = "only how much is read from the cache")]
 fn watermark_of<F: Fs>(fs: &F, path: &Path) -> Result<Option<u64>, StorageError> {
     let mut header = [0; HEADER_LEN];
@@ -333,7 +335,7 @@ fn watermark_of<F: Fs>(fs: &F, path: &Path) -> Result<Option<u64>, StorageError>
     Ok(whole.then(|| format::watermark(&header)).flatten())
 }
 
-/// Reads until `out` is full or the input ends; the number of bytes read.
+/// Reads until `out` is full or the input ends, and returns the number of bytes read.
 pub(crate) fn fill(input: &mut impl Read, out: &mut [u8]) -> io::Result<usize> {
     let mut got = 0;
     while let Some(free) = out.get_mut(got..).filter(|free| !free.is_empty()) {
@@ -347,10 +349,11 @@ pub(crate) fn fill(input: &mut impl Read, out: &mut [u8]) -> io::Result<usize> {
     Ok(got)
 }
 
-/// Whether a sector that the record of `reach` bytes at the beginning of `rest`, which stands at
-/// `offset`, lies in was never written: it holds nothing, or nothing but what stood there before.
+/// Whether the record at the start of `rest` overlaps a sector that was never written, meaning that its part of the
+/// sector is all zeros. The record starts at file offset `offset` and is `record_len` bytes long.
 fn misses_a_sector(rest: &[u8], offset: u64, reach: usize) -> bool {
-    // Of a record at `offset`, the first bytes are zeros anyway.
+    // Every record starts with four zero bytes (the upper half of its checksum), so only a longer run shows an
+    // unwritten sector.
     const TELLING: usize = 5;
     let in_sector = usize::try_from(offset % SECTOR_LEN as u64).unwrap_or(0);
     let mut from = 0;
@@ -367,7 +370,7 @@ fn misses_a_sector(rest: &[u8], offset: u64, reach: usize) -> bool {
     false
 }
 
-/// Whether `rest`, which stands at `offset`, is one record that was written whole and changed afterwards.
+/// Whether `rest`, at file offset `offset`, is exactly one record that was fully written and later corrupted.
 fn is_altered_record(rest: &[u8], offset: u64) -> bool {
     let Some((prefix, [body @ .., END_OF_RECORD])) = rest.split_first_chunk() else {
         return false;
@@ -377,15 +380,15 @@ fn is_altered_record(rest: &[u8], offset: u64) -> bool {
         .body_len()
         .is_some_and(|len| len as usize == body.len())
     {
-        // The checksum is right if a running server wrote the end of the record since it was read.
+        // The checksum can match here if a running server completed the record after the first read.
         !prefix.matches(body) && !misses_a_sector(rest, offset, rest.len())
     } else {
-        // Only the length is wrong.
+        // If the checksum matches, the record is complete and only its length field is corrupt.
         prefix.matches(body)
     }
 }
 
-/// Whether a complete, valid record begins anywhere behind the first byte.
+/// Whether a complete, valid record starts anywhere in `rest` after its first byte.
 fn holds_a_record(rest: &[u8]) -> bool {
     (1..rest.len()).any(|at| record_at(rest, at).is_some())
 }
@@ -393,7 +396,7 @@ fn holds_a_record(rest: &[u8]) -> bool {
 fn record_at(rest: &[u8], at: usize) -> Option<Zxid> {
     let rest = rest.get(at..)?;
     let prefix = Prefix::decode(*rest.first_chunk()?);
-    // The checksum is 32 bits in a long; this and the end mark sort out nearly all offsets cheaply.
+    // The upper 32 bits of a real checksum are zero. This test and the end marker cheaply rule out nearly all offsets.
     // #[gamma::skip(logical.or_to_and, reason = "only the speed")]
     if prefix.checksum >> 32 != 0 || prefix.checksum == 0 {
         return None;

@@ -1,4 +1,4 @@
-//! Follows the chain of log files from a zxid on and finds its valid end; changes nothing.
+//! Reads the log across files from a given zxid, checks that it has no gaps, and finds its valid end. Read-only.
 
 use std::path::PathBuf;
 
@@ -11,49 +11,49 @@ use super::reader::{LogReader, Source, Step};
 use crate::error::StorageError;
 use crate::fs::Fs;
 
-/// A write that a crash interrupted: nobody was promised that it is durable.
+/// A log write that a crash interrupted. It was never synced, and so never acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TornTail {
-    /// In which file.
+    /// The log file that contains the torn write.
     pub file: PathBuf,
-    /// Where the valid part ends.
+    /// The offset at which the valid part of the file ends.
     pub offset: u64,
-    /// How it looks.
+    /// A description of the torn write, for log messages.
     pub why: &'static str,
 }
 
-/// A record of the chain.
+/// A transaction from the log, both decoded and serialized.
 #[derive(Debug)]
 pub(crate) struct LogRecord {
     pub(crate) txn: Txn,
     pub(crate) raw: Bytes,
 }
 
-/// Where the chain ends, once it was read to its end.
+/// The valid end of the log, known once all files have been read.
 #[derive(Debug, Default)]
 pub(crate) struct ChainEnd {
-    /// The last file with a record, and where its valid part ends.
+    /// The last log file that has a record (by the zxid in its name), and the offset at which its valid records end.
     pub(crate) last: Option<(Zxid, u64)>,
-    /// Files behind it, which hold no record.
+    /// Trailing log files that contain no record, by the zxid in their names.
     pub(crate) empty: Vec<Zxid>,
-    /// What was torn there.
+    /// The first torn write after the last valid record, if any.
     pub(crate) torn: Option<TornTail>,
 }
 
-/// Reads the records after `base` over all files.
+/// Reads the records after the zxid `base` across all log files, and checks their order.
 pub(crate) struct LogChain<F: Fs> {
     fs: F,
     dir: PathBuf,
-    /// Not opened yet, the next one at the end.
+    /// The log files not yet opened, newest first, so that `pop` yields the next one.
     todo: Vec<Zxid>,
     open: Option<Open<F>>,
     base: Zxid,
-    /// Whether the first record must follow the base.
+    /// Whether the first record after `base` must directly follow it. True for recovery, false for inspection.
     anchored: bool,
     source: Source,
-    /// Reading stops before a record with a higher zxid.
+    /// The highest zxid to read. Reading stops before any later record.
     limit: Zxid,
-    /// The last record that was read.
+    /// The zxid of the last record that was read.
     last: Option<Zxid>,
     end: ChainEnd,
 }
@@ -64,29 +64,32 @@ struct Open<F: Fs> {
     has_records: bool,
 }
 
-/// Where a file continues after damage.
+/// The position at which reading resumes after damage was skipped: the next valid record, or the end of the file.
 enum Skipped {
     ToRecord,
     ToEnd,
 }
 
 impl<F: Fs> Open<F> {
-    /// Skips the damage after the record `last`, if a snapshot of `base` has every transaction that was there.
+    /// Skips damage after the record `last` if the snapshot at `base` contains every affected transaction. Otherwise
+    /// returns `None`.
     fn skip_covered_damage(
         &mut self,
         last: Option<Zxid>,
         base: Zxid,
     ) -> Result<Option<Skipped>, StorageError> {
-        // Nothing behind the base is between, not even the end of an epoch.
+        // The next valid record must be at most `base` + 1. If it were later, even in a new epoch, the damage could
+        // hide a transaction after `base`.
         // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
         let is_below = |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
         if self.reader.skip_damage(is_below)? {
-            // It may have been the first.
+            // The damaged record may have been the file's first, so the next record need not match the file name.
             self.has_records = true;
             return Ok(Some(Skipped::ToRecord));
         }
         let covers_next_record = match last {
-            // After the last record of an epoch may come the first of any later one.
+            // Require the same epoch: the damaged record after an older epoch could start any later epoch, even one
+            // after `base`.
             Some(last) if self.has_records => last.epoch() == base.epoch() && last < base,
             _ => self.name <= base,
         };
@@ -96,9 +99,10 @@ impl<F: Fs> Open<F> {
 }
 
 impl<F: Fs> LogChain<F> {
-    /// `names` are all log files of the directory, ascending.
+    /// Creates a reader for the records after `base`. `names` lists the first zxid of every log file in `dir`,
+    /// ascending.
     pub(crate) fn new(fs: &F, dir: PathBuf, names: &[Zxid], base: Zxid) -> Self {
-        // The file that may hold `base` + 1, and all behind it.
+        // Start with the file that may contain `base` + 1, and include all later files.
         // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
         let before = names.partition_point(|n| n.as_u64() <= base.as_u64().saturating_add(1));
         let mut todo: Vec<_> = names
@@ -121,13 +125,14 @@ impl<F: Fs> LogChain<F> {
         }
     }
 
-    /// Reads for inspection: the first record may be any after the base.
+    /// Allows a gap between `base` and the first record, for inspection. Damage is then never skipped.
     pub(crate) fn unanchored(mut self) -> Self {
         self.anchored = false;
         self
     }
 
-    /// Reads what the disk itself has, where that may be less than the system shows.
+    /// Bypasses the page cache for data that is not known to be durable, because a failed fsync may have left it only
+    /// in memory.
     pub(crate) fn uncached(mut self) -> Self {
         self.source = Source::Disk;
         self
@@ -139,7 +144,7 @@ impl<F: Fs> LogChain<F> {
         self
     }
 
-    /// The next record after the base.
+    /// Returns the next record after `base`, or `None` at the end of the log or at the limit.
     pub(crate) fn next(&mut self) -> Result<Option<LogRecord>, StorageError> {
         while let Some((txn, raw)) = self.next_of_any()? {
             if txn.header.zxid > self.base {
@@ -149,17 +154,17 @@ impl<F: Fs> LogChain<F> {
         Ok(None)
     }
 
-    /// The last zxid seen, the base when there was none behind it.
+    /// Returns the zxid of the last record read, or `base` if that is higher.
     pub(crate) fn last(&self) -> Zxid {
         self.last.map_or(self.base, |last| last.max(self.base))
     }
 
-    /// Where the chain ends; complete once [`LogChain::next`] gave `None`.
+    /// Returns the valid end of the log. The result is final only after [`LogChain::next`] has returned `None`.
     pub(crate) fn into_end(self) -> ChainEnd {
         self.end
     }
 
-    /// The file and offset behind the record that was given last.
+    /// Returns the log file and the end offset of the most recently returned record.
     pub(crate) fn position(&self) -> Option<(Zxid, u64)> {
         self.end.last
     }
@@ -214,7 +219,7 @@ impl<F: Fs> LogChain<F> {
                     if !has_records {
                         self.end.empty.push(name);
                     }
-                    // Of several torn places the first one counts: behind it nothing was read.
+                    // Keep only the first torn write since the last valid record: that is where the valid log ends.
                     if let (Some(why), None) = (torn, &self.end.torn) {
                         let file = format::path(&self.dir, name);
                         self.end.torn = Some(TornTail {
@@ -229,7 +234,7 @@ impl<F: Fs> LogChain<F> {
         }
     }
 
-    /// Decodes a record and checks that it belongs where it stands.
+    /// Decodes a record, and checks its zxid against the file name and the preceding record.
     fn accept(
         &mut self,
         raw: &Bytes,
@@ -245,7 +250,8 @@ impl<F: Fs> LogChain<F> {
             let why = format!("the file begins with {zxid}, but its name has another zxid");
             return Err(StorageError::corrupt(&file, offset, why));
         }
-        // A torn write before the end of the chain is harmless only if this is what it was to be.
+        // A torn write in an earlier file is harmless only if this record has the zxid that the torn record would have
+        // had.
         if let Some(torn) = &self.end.torn
             && self.last().next() != Some(zxid)
         {

@@ -1,4 +1,4 @@
-//! Appends to the log: batches, preallocation, one fdatasync for everything since the last.
+//! Appends to the log with group commit: batches records into preallocated files, with one fdatasync per flush.
 
 use std::path::{Path, PathBuf};
 
@@ -10,34 +10,35 @@ use crate::durable;
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
 
-/// A batch above this is written before it is flushed, so that memory stays bounded.
+/// Batch size in bytes at which buffered records are written without waiting for a flush, to bound memory use.
 const BATCH_LEN_MAX: usize = 1 << 20;
-/// How far the watermark may lag: it costs a write of its own, which is shared by many batches.
+/// Minimum advance in bytes before the header's durability watermark is updated. This amortizes the extra write over
+/// many batches.
 const WATERMARK_LAG: u64 = 256 << 10;
-/// Room that must be left in the preallocated part (`FilePadding`).
+/// Preallocated bytes that must remain free before the file is extended again, as in Apache's `FilePadding`.
 const HEADROOM: u64 = 4096;
 
-/// The end of the log.
+/// Buffers records and appends them to the newest log file.
 pub(crate) struct LogWriter<F: Fs> {
     fs: F,
     dir: PathBuf,
     prealloc: u64,
-    /// The file that is appended to; none until the first record.
+    /// The current log file. `None` until the first append, and after a roll.
     open: Option<OpenLog<F>>,
     /// Framed records that are not written yet.
     batch: Vec<u8>,
-    /// Something was written that is not synced.
+    /// Whether the file has writes that are not yet synced.
     dirty: bool,
 }
 
 struct OpenLog<F: Fs> {
     path: PathBuf,
     file: F::File,
-    /// Where the next record goes.
+    /// The file offset for the next record.
     end: u64,
-    /// With preallocation.
+    /// The file length, including preallocated space.
     len: u64,
-    /// As in the header.
+    /// The synced offset that was last recorded in the file header.
     watermark: u64,
 }
 
@@ -53,7 +54,7 @@ impl<F: Fs> LogWriter<F> {
         }
     }
 
-    /// Bytes in the current file, preallocation not counted.
+    /// Returns the length of the current log file, including buffered records and excluding preallocated space.
     pub(crate) fn file_len(&self) -> u64 {
         let open = self.open.as_ref().map_or(0, |open| open.end);
         open + self.batch.len() as u64
@@ -78,7 +79,7 @@ impl<F: Fs> LogWriter<F> {
         Ok(())
     }
 
-    /// Makes everything appended durable; true when there was something.
+    /// Makes all appended records durable. Returns true if there was anything to sync.
     pub(crate) fn flush(&mut self) -> Result<bool, StorageError> {
         self.write_batch()?;
         if let (true, Some(open)) = (self.dirty, &mut self.open) {
@@ -89,7 +90,7 @@ impl<F: Fs> LogWriter<F> {
         Ok(false)
     }
 
-    /// Ends the current file, its preallocation cut off; the next record begins a new one.
+    /// Syncs and closes the current log file, trimming its preallocated space. The next append starts a new file.
     pub(crate) fn roll(&mut self) -> Result<(), StorageError> {
         self.write_batch()?;
         if let Some(mut open) = self.open.take() {
@@ -120,8 +121,8 @@ impl<F: Fs> LogWriter<F> {
 }
 
 impl<F: Fs> OpenLog<F> {
-    /// Creates the file with its header and makes both durable before any record is in it, so that
-    /// no crash leaves a last file that Apache refuses.
+    /// Creates a log file, and makes its header and name durable before any record is written. Otherwise a crash could
+    /// leave a last log file that Apache rejects.
     fn create(fs: &F, dir: &Path, first: Zxid, prealloc: u64) -> Result<Self, StorageError> {
         let path = format::path(dir, first);
         let mut file = fs.create(&path).on("create", &path)?;
@@ -143,7 +144,8 @@ impl<F: Fs> OpenLog<F> {
         })
     }
 
-    /// Everything written so far is durable: says so in the header, now and then.
+    /// Advances the header's watermark to `end` if it lags by at least `WATERMARK_LAG`. Call only when all written data
+    /// is synced.
     fn mark_durable(&mut self) -> Result<(), StorageError> {
         if self.end - self.watermark < WATERMARK_LAG {
             return Ok(());
