@@ -1,8 +1,8 @@
-//! How long a call of the API server may take, and which are repeated.
+//! Tower layers that add a timeout and a limited number of retries to API server requests.
 //!
-//! The client of kube waits for an answer without end, and repeats what was answered with 429, 503 and 504 up to
-//! fifteen times with pauses of minutes: an ensemble would not be looked at for hours. Watches are open for
-//! minutes, and look after themselves.
+//! By default kube's client has no response timeout, and retries 429, 503 and 504 up to fifteen times with delays of
+//! minutes, which could stall an ensemble's reconcile for hours. Watches are exempt from the timeout: they stay open
+//! for minutes and recover on their own.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,23 +20,23 @@ use tower::{BoxError, Layer, Service};
 
 use crate::calls::Target;
 
-/// Longest wait for an answer, with all pauses.
+/// Timeout of one API server request, including its retries and their delays.
 const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
-/// How often a call is repeated that the API server has no time for.
+/// Maximum number of retries after a 429, 503 or 504 response.
 const AGAIN_MAX: u32 = 4;
 
-/// Bounds of the pauses, unless the API server names one.
+/// Minimum and maximum delay between retries, unless the API server sends `Retry-After`.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
 
-/// Requests that may wait for the connection.
+/// Capacity of the buffer in which requests wait for the underlying service.
 const REQUESTS_MAX: usize = 1024;
 
-/// Repeats what the API server has no time for.
+/// Builds the layer that retries requests after a 429, 503 or 504 response.
 ///
 /// # Errors
 ///
-/// When the pauses are none, which would be a defect of this file.
+/// Fails if `BACKOFF_RANGE` is not a valid range, which would be a bug in this file.
 pub fn again() -> Result<Stack<BufferLayer<Request<Body>>, RetryLayer<RetryPolicy>>, InvalidBackoff>
 {
     let [shortest, longest] = PAUSES;
@@ -45,7 +45,7 @@ pub fn again() -> Result<Stack<BufferLayer<Request<Body>>, RetryLayer<RetryPolic
     Ok(Stack::new(buffer, RetryLayer::new(policy)))
 }
 
-/// Puts the limit around a client's service.
+/// Tower layer that applies a timeout to every API server request except watches.
 #[derive(Clone, Copy, Debug)]
 pub struct CallLimit {
     within: Duration,
@@ -59,14 +59,14 @@ impl Default for CallLimit {
     }
 }
 
-/// A service that answers in time, or with an error.
+/// Tower service that fails a request, other than a watch, if its response does not arrive in time.
 #[derive(Clone, Debug)]
 pub struct LimitedCalls<S> {
     inner: S,
     within: Duration,
 }
 
-/// The API server did not answer.
+/// Error for an API server request that timed out.
 #[derive(Debug, thiserror::Error)]
 #[error("the API server did not answer within {} s", within.as_secs_f32())]
 pub struct NoAnswer {
@@ -118,7 +118,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks a server that answers after some time.
+    /// Sends a request with a 5 ms timeout to a mock server that responds after 60 ms.
     async fn ask(uri: &str) -> Result<(), String> {
         let server = service_fn(|_: Request<()>| async {
             tokio::time::sleep(Duration::from_millis(60)).await;

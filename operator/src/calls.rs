@@ -1,25 +1,25 @@
-//! The names of calls of the Kubernetes API: `VERB-RESOURCE`.
+//! Classifies Kubernetes API requests and names them `VERB-RESOURCE`, for failpoints and trace spans.
 
 use hyper::header::CONTENT_TYPE;
 use hyper::{Method, Request};
 
-/// Where a request goes in the Kubernetes API.
+/// The verb and target object of a Kubernetes API request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// `get`, `list`, `watch`, `create`, `replace`, `apply`, `patch` or `delete`.
+    /// The API verb: `get`, `list`, `watch`, `create`, `replace`, `apply`, `patch` or `delete`.
     pub(crate) verb: &'static str,
-    /// Plural name of the kind.
+    /// Plural resource name, e.g. `pods`.
     pub(crate) resource: String,
-    /// The namespace; `None` for all of them.
+    /// `None` for a cluster-scoped resource or a request across all namespaces.
     pub(crate) namespace: Option<String>,
-    /// Name of the object.
+    /// Object name; `None` for a request to the whole collection.
     pub(crate) name: Option<String>,
-    /// The part of the object, e.g. `status`.
+    /// Subresource, e.g. `status`.
     pub(crate) subresource: Option<String>,
 }
 
 impl Target {
-    /// Reads it from the method, the path and the query; `None` for what is no object of the API.
+    /// Parses the method, path and query of a request. Returns `None` if it does not address an API resource.
     pub(crate) fn of<B>(request: &Request<B>) -> Option<Self> {
         let mut path = request.uri().path().split('/').skip(1);
         match path.next()? {
@@ -42,10 +42,10 @@ impl Target {
         })
     }
 
-    /// The name of the call.
+    /// Returns `VERB-RESOURCE[-SUBRESOURCE]`, e.g. `apply-zkensembles-status`.
     pub(crate) fn call(&self) -> String {
         let part = self.subresource.iter().map(String::as_str);
-        // An event that was seen before is counted up, which is as much an event.
+        // A new Event is created and a repeated Event is patched; both count as `publish`.
         let verb = if self.resource == "events" {
             "publish"
         } else {

@@ -1,8 +1,14 @@
-//! One reconcile of a `ZkEnsemble`: observe, validate, plan, build, apply, status.
+//! One reconcile of a `ZkEnsemble`.
 //!
-//! Only observe, apply and status talk to the cluster; what lies between them is pure and is where
-//! the decisions are. Any stage may be the last one that runs before the operator is killed: the
-//! next run starts from what it then finds.
+//! 1. Read the object and check that this operator manages it.
+//! 2. Validate the spec, then observe the cluster and the servers.
+//! 3. Plan, and persist the plan's decisions in the status.
+//! 4. Execute: issue certificates, build and apply objects, and take at most one disruptive step.
+//! 5. Publish events, the status and metrics.
+//!
+//! `validate`, `plan` and `build` are pure. Many other modules call the API server, for example to annotate volume
+//! claims, dry-run pods or execute a step. The operator may be killed between any two calls: the next reconcile starts
+//! from the state that it then observes.
 
 pub mod apply;
 pub mod backup;
@@ -53,32 +59,36 @@ use self::validate::ValidatedEnsemble;
 use crate::members::Members;
 use crate::metrics::View;
 
-/// Interval of looking at an ensemble that cannot be carried out; a change of it comes as an event.
+/// Requeue interval for an ensemble that cannot be reconciled, e.g. with an invalid spec. A spec change triggers a
+/// reconcile immediately.
 const REQUEUE_INVALID: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// Interval of trying again what the API server refuses: that its reason is gone, nobody tells.
+/// Requeue interval after the API server rejected an object or the ensemble to migrate from was not found. No watch
+/// event signals that the cause is gone.
 const REQUEUE_REFUSED: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Why a new ensemble waits for one that was deleted.
+/// Condition reason while a new ensemble waits for the objects of a deleted ensemble of the same name to disappear.
 const LEAVING: &str = "EarlierEnsembleLeaving";
 
-/// Interval of looking whether it is gone: nobody tells of its objects.
+/// Requeue interval while the objects of an earlier ensemble of the same name are being deleted. Their deletion may not
+/// trigger a reconcile.
 const REQUEUE_DELETING: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// Interval of looking again when an object had changed before it was written.
+/// Requeue interval after the observed state became stale: a write conflict, or a newly issued certificate.
 const REQUEUE_CONFLICT: std::time::Duration = std::time::Duration::from_millis(300);
 
-/// Brings one ensemble a step closer to its spec and reports.
+/// Moves one ensemble a step closer to its spec and updates its status.
 ///
 /// # Errors
 ///
-/// When the API server does not answer. What it refuses is no error, and neither are unhealthy servers.
+/// Fails if an API server call fails, the Lease is lost or a certificate cannot be issued. Unhealthy servers and
+/// objects rejected by the API server are reported as conditions instead, and a write conflict only requeues.
 pub async fn reconcile<M: Members>(
     context: &Context<M>,
     namespace: &str,
     name: &str,
 ) -> Result<Action, ReconcileError> {
-    // In boxes, here and below: all of it at once is more than the stack of a thread has room for.
+    // The large reconcile futures are boxed: inline, they would overflow the thread's stack.
     let looked = Box::pin(look(context, namespace, name)).await;
     match looked {
         Ok(next) => {
@@ -86,7 +96,7 @@ pub async fn reconcile<M: Members>(
             context.metrics.looked(namespace, name, now);
             Ok(next)
         }
-        // The cluster moves on while it is looked at; the next look is as good.
+        // An object changed after it was read. Retry soon with fresh state, without counting a failure.
         Err(error) if error.is_conflict() => Ok(Action::requeue(REQUEUE_CONFLICT)),
         Err(error) if error.is_of_terminating_namespace() => {
             tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
@@ -96,7 +106,7 @@ pub async fn reconcile<M: Members>(
     }
 }
 
-/// One look, and what follows from it.
+/// Reads, validates and observes an ensemble, then plans and executes unless something blocks the reconcile.
 async fn look<M: Members>(
     context: &Context<M>,
     namespace: &str,
@@ -104,7 +114,7 @@ async fn look<M: Members>(
 ) -> Result<Action, ReconcileError> {
     let client = &context.client;
     let Some(object) = observe::object(client, namespace, name).await? else {
-        // Owner references make the cluster collect what was made for it.
+        // The ZkEnsemble was deleted. Kubernetes garbage-collects its objects through their owner references.
         forget(context, namespace, name);
         return Ok(Action::await_change());
     };
@@ -163,13 +173,14 @@ async fn look<M: Members>(
     }
 }
 
-/// Keeps nothing of an ensemble that is gone, or another operator's.
+/// Drops the metrics and rollout state of an ensemble that was deleted or is managed by another operator.
 fn forget<M>(context: &Context<M>, namespace: &str, name: &str) {
     context.metrics.forget(namespace, name);
     context.turns.forget(namespace, name);
 }
 
-/// Does what follows from what was found, over the versions that were found.
+/// Plans from the observed state, executes the plan and publishes the resulting status. Objects are written with their
+/// observed `resourceVersion` as a precondition.
 async fn go_on<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
@@ -182,11 +193,11 @@ async fn go_on<M: Members>(
     let before = object.status.clone();
     let reported = before.as_ref().and_then(|s| s.observed_generation);
     context.turns.sees(ensemble, reported, plan.rests);
-    // What the first leader makes true is so from here on.
+    // Use the plan's bootstrap state and peer TLS phase for the rest of this reconcile.
     let mut planned = ensemble.clone();
     (planned.formation, planned.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
     let ensemble = &planned;
-    // What is decided by is on record before anything is done by it.
+    // Persist the plan's decisions first, so that an operator that restarts acts on the same ones.
     let latched = status::latch(before.as_ref(), ensemble, &plan);
     let object = write(context, object, namespace, name, &latched).await?;
     let decided = latched.recovery.as_ref();
@@ -255,7 +266,7 @@ async fn refuse<M: Members>(
     Ok(Action::requeue(REQUEUE_INVALID))
 }
 
-/// Writes what is to be known about the ensemble, and shows the same in the metrics.
+/// Writes the status and updates the ensemble's metrics to match it.
 async fn publish<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
@@ -271,7 +282,7 @@ async fn publish<M: Members>(
     Ok(())
 }
 
-/// Tells the log what has changed for people; the status itself says the rest.
+/// Logs each condition that is new or whose status or reason changed.
 fn log_changes(ensemble: &ValidatedEnsemble, previous: Option<&ZkEnsembleStatus>, plan: &Plan) {
     let before = previous
         .map(|status| status.conditions.as_slice())

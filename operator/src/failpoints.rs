@@ -1,8 +1,8 @@
-//! Places where the operator can be made to fail: right before and right after each call that leaves the
-//! process. Only in a build with the feature `failpoints`, and in tests.
+//! Fault injection immediately before and after each outgoing call. Compiled only in tests and with the `failpoints`
+//! feature.
 //!
-//! They sit where all calls pass, in the client of the API server (`layer`) and in the way to the servers
-//! (`servers`), so that no call can be made without them. `names` has the names of calls.
+//! The failpoints wrap the Kubernetes client (`layer`) and the client for the servers (`servers`), so no call can
+//! bypass them. `names` lists the calls.
 
 mod layer;
 mod names;
@@ -18,29 +18,29 @@ pub use layer::{FailpointLayer, FailpointService};
 pub use names::CALLS;
 pub use servers::FailpointMembers;
 
-/// Exit code of a process that ended at a failpoint: that of one that was killed.
+/// Exit code at a failpoint; the same as for a process killed by SIGKILL.
 const KILLED: i32 = 137;
 
-/// On which side of the call.
+/// Position of a failpoint relative to its call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum When {
-    /// Nothing of it has left the process.
+    /// Before the request is sent.
     Before,
-    /// It was answered, and the operator does not know it yet.
+    /// After the response has arrived, but before the caller sees it.
     After,
 }
 
-/// One failpoint.
+/// Identifies a failpoint: a call, and the position before or after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Site {
-    /// On which side of the call.
+    /// Whether the failpoint is before or after the call.
     pub when: When,
-    /// The call, one of [`CALLS`].
+    /// Name of the call, one of [`CALLS`].
     pub call: &'static str,
 }
 
 impl Site {
-    /// All of them.
+    /// Iterates over all failpoints: before and after each call.
     pub fn all() -> impl Iterator<Item = Self> {
         let both = |call| [When::Before, When::After].map(|when| Self { when, call });
         CALLS.into_iter().flat_map(both)
@@ -57,48 +57,48 @@ impl fmt::Display for Site {
     }
 }
 
-/// What happens at a failpoint.
+/// The fault that an enabled failpoint injects.
 #[derive(Clone, Debug)]
 pub enum Action {
-    /// The process ends at once, with nothing cleaned up or given back.
+    /// Exit the process immediately, without cleanup or releasing the Lease.
     Exit,
-    /// The caller gets an error.
+    /// Return an error to the caller.
     Error,
-    /// The task of the caller ends, which a test takes for the end of the process.
+    /// Unwind the calling task, which tests treat as the death of the process.
     #[cfg(test)]
     Unwind,
-    /// The call hangs until it is let go.
+    /// Block the call until the test opens the barrier.
     #[cfg(test)]
     Hang(Arc<Barrier>),
 }
 
-/// The end of an operator in a test.
+/// Panic payload that simulates a killed operator in tests.
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) struct Killed;
 
-/// Where a call hangs.
+/// Lets a test pause a call at a failpoint and resume it later.
 #[cfg(test)]
 #[derive(Debug, Default)]
 pub struct Barrier {
-    /// It hangs now.
+    /// Notified when the call has reached the failpoint and is blocked.
     pub reached: tokio::sync::Notify,
-    /// It may go on.
+    /// Notified by the test to let the blocked call continue.
     pub open: tokio::sync::Notify,
 }
 
-/// A failpoint that is switched on.
+/// An enabled failpoint, parsed from e.g. `after:delete-pods:1:exit`.
 #[derive(Clone, Debug)]
 pub struct Switch {
-    /// Which one.
+    /// The failpoint to trigger.
     pub site: Site,
-    /// The how manieth time that it is reached counts, from 1 on.
+    /// Triggers on the nth time that the failpoint is reached, counting from 1.
     pub nth: u32,
-    /// What happens then.
+    /// The fault to inject.
     pub action: Action,
 }
 
-/// Why a text is no switch.
+/// Error for a string that is not a valid failpoint specification.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{0:?} is not a failpoint; write before:CALL:N:exit, after:CALL:N:exit, before:CALL:N:error or \
@@ -132,31 +132,31 @@ impl FromStr for Switch {
     }
 }
 
-/// What a caller gets at a failpoint.
+/// Error that a failpoint returns to the caller.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// It was asked for.
+    /// The error injected by an enabled failpoint.
     #[error("failpoint {0}")]
     Asked(Site),
-    /// A call without a name.
+    /// The call is missing from [`CALLS`].
     #[error("{0} has no failpoint: add it to failpoints::CALLS")]
     Unnamed(String),
 }
 
-/// All failpoints of one process, and how often each was reached.
+/// The enabled failpoints of a process, and a hit count for every failpoint.
 #[derive(Clone, Debug, Default)]
 pub struct Failpoints(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
     switches: Vec<Switch>,
-    /// Of a thousand times that any of them is reached, so often the process ends.
+    /// Probability, in thousandths, that the process exits at any failpoint that it reaches.
     exits_per_mille: u64,
     reached: Mutex<BTreeMap<Site, u32>>,
 }
 
 impl Failpoints {
-    /// With these switched on.
+    /// Enables the given failpoints.
     pub fn new(switches: Vec<Switch>) -> Self {
         Self(Arc::new(State {
             switches,
@@ -164,7 +164,7 @@ impl Failpoints {
         }))
     }
 
-    /// With these switched on, and with so many ends of a thousand times that any failpoint is reached.
+    /// Enables the given failpoints, and also exits at any failpoint with a probability of `exits_per_mille` / 1000.
     pub fn at_random(switches: Vec<Switch>, exits_per_mille: u64) -> Self {
         Self(Arc::new(State {
             switches,
@@ -174,23 +174,23 @@ impl Failpoints {
     }
 
     fn counts(&self) -> MutexGuard<'_, BTreeMap<Site, u32>> {
-        // Counts are whole after any panic.
+        // Ignore poisoning: a panic cannot leave the counts inconsistent.
         self.0
             .reached
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How often each was reached.
+    /// Returns how many times each failpoint has been reached.
     pub fn reached(&self) -> BTreeMap<Site, u32> {
         self.counts().clone()
     }
 
-    /// Does what is asked for at this failpoint, which is reached now.
+    /// Counts a hit of the failpoint before or after the call `name`, and injects its fault if one is due.
     ///
     /// # Errors
     ///
-    /// Where an error is asked for, or the call has no name.
+    /// Fails if the failpoint injects an error, or `name` is not in [`CALLS`].
     pub async fn hit(&self, when: When, name: &str) -> Result<(), Fault> {
         let call = CALLS.into_iter().find(|call| *call == name);
         let call = call.ok_or_else(|| Fault::Unnamed(name.to_owned()))?;

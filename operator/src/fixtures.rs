@@ -1,4 +1,4 @@
-//! Ensembles and observations for tests: a healthy one, and small changes to it.
+//! Test fixtures: validated ensembles, a healthy observed state, and builder methods that introduce faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -23,7 +23,7 @@ use crate::members::{
     ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, RootKey,
 };
 
-/// The present of all tests; everything in the fixtures is an hour older.
+/// The fixed current time of all tests. Fixture objects were created an hour earlier.
 pub(crate) fn now() -> Timestamp {
     seconds_ago(0)
 }
@@ -47,14 +47,14 @@ pub(crate) fn valid(replicas: i32) -> ValidatedEnsemble {
     validate(&ensemble(replicas), &defaults()).unwrap().unwrap()
 }
 
-/// The same with TLS for everybody, with the certificate of this Secret, or the operator's own.
+/// Three voters with client and peer TLS, using the given Secret or else an operator-issued certificate.
 pub(crate) fn valid_with_tls(secret_name: Option<&str>) -> ValidatedEnsemble {
     let mut object = ensemble(3);
     object.spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Require, secret_name));
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
-/// The same with so many observers in the zones a, b and c.
+/// Three voters and `replicas` observers spread over the zones a, b and c.
 pub(crate) fn valid_with_observers(replicas: i32) -> ValidatedEnsemble {
     let mut object = ensemble(3);
     let zone = |name: &str| ObserverZone {
@@ -71,14 +71,14 @@ pub(crate) fn valid_with_observers(replicas: i32) -> ValidatedEnsemble {
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
-/// Three voters with a backup.
+/// Three voters with a backup configured.
 pub(crate) fn valid_with_backup() -> ValidatedEnsemble {
     let mut object = ensemble(3);
     object.spec.backup = Some(backup());
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
-/// So many voters of an ensemble that begins with a backup, before anything of it is there.
+/// A new ensemble, without a status, that bootstraps from a backup.
 pub(crate) fn valid_from_backup(replicas: i32) -> ValidatedEnsemble {
     let mut object = ensemble(replicas);
     object.status = None;
@@ -87,7 +87,7 @@ pub(crate) fn valid_from_backup(replicas: i32) -> ValidatedEnsemble {
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
-/// So many voters of an ensemble that is migrated from the StatefulSet `zookeeper`, before anything of it is there.
+/// A new ensemble, without a status, that migrates from the StatefulSet `zookeeper`.
 pub(crate) fn valid_from_ensemble(replicas: i32) -> ValidatedEnsemble {
     let mut object = ensemble(replicas);
     object.status = None;
@@ -101,7 +101,7 @@ pub(crate) fn valid_from_ensemble(replicas: i32) -> ValidatedEnsemble {
     validate(&object, &defaults()).unwrap().unwrap()
 }
 
-/// An ensemble at rest: every pod from the wanted revision, `leader` leads, all others follow.
+/// The observed state of a healthy, idle ensemble: all pods have the desired revision and follow `leader`.
 pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
     let members = ensemble.founders().voters;
     let voters = members
@@ -158,7 +158,7 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
     }
 }
 
-/// A server with its agent, which has uploaded everything.
+/// A healthy backup pod whose agent has uploaded all writes.
 fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
     let config_hashes = build::ConfigHashes::default();
     let template = build::template_fingerprint(ensemble, Servers::Backup, &config_hashes);
@@ -192,7 +192,7 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
     }
 }
 
-/// Observers that serve.
+/// The StatefulSet and healthy pods of one zone's observers.
 fn observers(
     ensemble: &ValidatedEnsemble,
     group: &ObserverGroup,
@@ -229,7 +229,7 @@ fn observers(
     }
 }
 
-/// A voter that takes part.
+/// A ready voter pod that is in sync and serving clients.
 pub(crate) fn voter(
     ensemble: &ValidatedEnsemble,
     id: u8,
@@ -302,7 +302,7 @@ fn log_volume(ensemble: &ValidatedEnsemble, id: u8) -> Option<ServerVolume> {
     })
 }
 
-/// A volume that is as wanted, of a class that lets it grow.
+/// A volume of the desired size, with a StorageClass that allows expansion.
 pub(crate) fn volume(ensemble: &ValidatedEnsemble, id: u8) -> ServerVolume {
     ServerVolume {
         claim: ensemble.claim_of(id),
@@ -320,7 +320,7 @@ pub(crate) fn volume(ensemble: &ValidatedEnsemble, id: u8) -> ServerVolume {
 }
 
 impl Observed {
-    /// These voters run an older revision.
+    /// Puts the given voters on an outdated revision.
     pub(crate) fn outdated(mut self, ids: &[u8]) -> Self {
         for id in ids {
             self.voter_mut(*id).revision = Some("old".to_owned());
@@ -328,7 +328,7 @@ impl Observed {
         self
     }
 
-    /// This voter was started `seconds` ago and has neither become ready nor answered.
+    /// Makes the voter a pod created `seconds` ago that is not yet ready or responding.
     pub(crate) fn starting(mut self, id: u8, seconds: i64) -> Self {
         let voter = self.voter_mut(id);
         voter.created = Some(seconds_ago(seconds));
@@ -338,7 +338,7 @@ impl Observed {
         self.leader_forgets(id)
     }
 
-    /// This voter's container ends again and again.
+    /// Puts the voter's container into a crash loop.
     pub(crate) fn crashing(self, id: u8) -> Self {
         let mut observed = self.starting(id, 300);
         let voter = observed.voter_mut(id);
@@ -348,19 +348,19 @@ impl Observed {
         observed
     }
 
-    /// The pod of this voter is gone.
+    /// Removes the voter's pod.
     pub(crate) fn missing(mut self, id: u8) -> Self {
         self.voters.remove(&id);
         self.leader_forgets(id)
     }
 
-    /// This voter does not answer the operator; nothing else is wrong with it.
+    /// Makes the voter unreachable for the operator, but otherwise healthy.
     pub(crate) fn silent(mut self, id: u8) -> Self {
         self.voter_mut(id).report = None;
         self
     }
 
-    /// This voter became unready `seconds` ago, while its server goes on.
+    /// Marks the voter's pod unready for the last `seconds`, while its server keeps running.
     pub(crate) fn unready(mut self, id: u8, seconds: i64) -> Self {
         let voter = self.voter_mut(id);
         voter.ready_since = None;
@@ -368,7 +368,7 @@ impl Observed {
         self
     }
 
-    /// No voter leads: all that answer look for a leader.
+    /// Puts every responding voter into the looking state, so that there is no leader.
     pub(crate) fn leaderless(mut self) -> Self {
         for report in self
             .voters

@@ -13,15 +13,15 @@ use tokio::net::TcpListener;
 
 use crate::metrics::Metrics;
 
-/// Connections that wait to be accepted.
+/// Length of the listening socket's accept queue.
 const BACKLOG: i32 = 128;
 
-/// Whether the operator has reached the API server and found its CRD there.
+/// Whether the operator has reached the API server and found its CRD installed.
 #[derive(Clone, Debug, Default)]
 pub struct Readiness(Arc<AtomicBool>);
 
 impl Readiness {
-    /// Says that the operator works from now on.
+    /// Marks the operator as ready, so that `/readyz` succeeds.
     pub fn set(&self) {
         self.0.store(true, Ordering::Release);
     }
@@ -31,11 +31,11 @@ impl Readiness {
     }
 }
 
-/// Serves until `shutdown` resolves.
+/// Serves the health and metrics endpoints until `shutdown` resolves.
 ///
 /// # Errors
 ///
-/// When the address cannot be bound.
+/// Fails if the address cannot be bound.
 pub async fn serve(
     address: SocketAddr,
     readiness: Readiness,
@@ -53,7 +53,8 @@ pub async fn serve(
         .await
 }
 
-/// An unspecified address stands for both IP families, as far as the pod has them: probes use its primary address.
+/// Binds `address`. An unspecified address listens on both IPv4 and IPv6 where available, because probes use the pod's
+/// primary IP, of either family.
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     let bind = |address: SocketAddr| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;

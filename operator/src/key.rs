@@ -1,5 +1,5 @@
-//! The operator's key: read from its Secret, or made. It is read again before each look at an ensemble, so
-//! that another key is taken while the operator works.
+//! Loads or creates the Secret with the operator's root key. The key is reloaded on every reconcile, so it can be
+//! rotated without restarting the operator.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,49 +12,49 @@ use kube::api::{Api, PostParams};
 
 use crate::members::{Credential, KEY_LEN, RootKey};
 
-/// Key of the Secret's data.
+/// Name of the Secret entry that holds the current root key.
 const FIELD: &str = "key";
 
-/// Key of the Secret's data with the key before it.
+/// Name of the Secret entry that holds the previous root key after a rotation.
 const PREVIOUS: &str = "previous";
 
-/// Why there is no key.
+/// A failure to load or create the root key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// The API server did not answer, or refused.
+    /// The API server was unreachable or rejected the request.
     #[error("Secret {name}: {source}")]
     Api {
-        /// Name of the Secret.
+        /// Name of the root key's Secret.
         name: String,
-        /// The answer.
+        /// The error returned by the Kubernetes client.
         #[source]
         source: Box<kube::Error>,
     },
-    /// The Secret holds something else.
+    /// The Secret's entry is missing or has the wrong length.
     #[error(
         "Secret {name} has no {KEY_LEN} bytes in its field {field:?}; correct it, or delete the Secret: the \
          operator then creates a new key, and the servers accept it without a restart"
     )]
     Unusable {
-        /// Name of the Secret.
+        /// Name of the root key's Secret.
         name: String,
-        /// The field.
+        /// Name of the invalid Secret entry.
         field: &'static str,
     },
-    /// No random bytes.
+    /// The system's random number generator failed.
     #[error("the system provides no random bytes: {0}")]
     Random(#[source] std::io::Error),
 }
 
-/// The key as it is by now; clones share it.
+/// A reloadable handle to the current root key, shared by all clones.
 #[derive(Clone, Debug)]
 pub struct OperatorKey {
-    /// Where it is; `None`: it stays as it is.
+    /// The Secret to reload the key from; `None` for a fixed key.
     place: Option<Place>,
     known: Arc<Mutex<RootKey>>,
 }
 
-/// Where the Secret is.
+/// Namespace and name of the root key's Secret.
 #[derive(Clone, Debug)]
 struct Place {
     namespace: String,
@@ -71,12 +71,12 @@ impl From<RootKey> for OperatorKey {
 }
 
 impl OperatorKey {
-    /// The credential for one ensemble.
+    /// Derives the operator's credential for the ensemble with this uid.
     pub fn credential(&self, ensemble_uid: &str) -> Credential {
         self.known().credential(ensemble_uid)
     }
 
-    /// Reads it again. Where that fails, the one that is known counts on.
+    /// Reloads the root key from its Secret. On failure, logs a warning and keeps the cached key.
     pub async fn renew(&self, client: &Client) {
         let Some(place) = &self.place else {
             return;
@@ -95,17 +95,17 @@ impl OperatorKey {
     }
 
     fn known(&self) -> MutexGuard<'_, RootKey> {
-        // A key is whole after any panic.
+        // Ignore poisoning: the key is only ever replaced as a whole.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Reads the key, and makes it first where there is none. Of several operators that make one at the
-/// same time, all take the one that was first.
+/// Loads the root key, creating its Secret if there is none. If several operators race to create it, all use the
+/// winner's key.
 ///
 /// # Errors
 ///
-/// See [`KeyError`].
+/// Fails if the Secret cannot be read or created, or holds an invalid key.
 pub async fn ensure(client: &Client, namespace: &str, name: &str) -> Result<OperatorKey, KeyError> {
     let place = Place {
         namespace: namespace.to_owned(),
@@ -118,7 +118,8 @@ pub async fn ensure(client: &Client, namespace: &str, name: &str) -> Result<Oper
     })
 }
 
-/// The key in the Secret. Where there is none, one is made, after the one that is `known`.
+/// Reads the root key from its Secret. A missing Secret is created with a new key, and with `known` as the previous
+/// key.
 async fn read(
     client: &Client,
     Place { namespace, name }: &Place,
@@ -158,7 +159,7 @@ async fn read(
     }
 }
 
-/// A Secret with a new key, and the one before it.
+/// Builds a Secret with a new random root key and, if given, the previous key.
 fn fresh(name: &str, previous: Option<&RootKey>) -> Result<Secret, KeyError> {
     let mut bytes = [0; KEY_LEN];
     getrandom::fill(&mut bytes).map_err(|error| KeyError::Random(error.into()))?;

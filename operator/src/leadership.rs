@@ -1,8 +1,8 @@
-//! One operator at a time: several may run, the one that holds a Lease works, the others wait.
+//! Lease-based leader election among operator replicas: the holder reconciles, the others stand by.
 //!
-//! `candidate` decides, without clock or cluster; `lease` carries it out. Whoever may have lost the
-//! Lease stops before anybody else can have it, and every destructive step reads the Lease again
-//! right before (`Leadership::confirm`). `witness` is for those who only want to know.
+//! `candidate` is the pure decision logic and `lease` does the I/O. A holder that cannot renew stops before another
+//! replica can acquire the Lease, and each destructive step first rereads it (`Leadership::confirm`). `probe` checks
+//! from outside whether any operator is active.
 
 mod candidate;
 mod lease;

@@ -1,19 +1,17 @@
-//! The Quorate operator: keeps `ZkEnsemble` objects and the ensembles that they describe in step.
+//! The Quorate operator: reconciles `ZkEnsemble` objects into running ensembles.
 //!
-//! - `ensemble`: one reconcile as a pipeline of stages, a file each, the middle ones pure;
-//! - `members`: how servers are asked for their role, and to change the members;
-//! - `key`: what the operator shows to the servers follows from it;
-//! - `quantity`: sizes of volumes, compared;
-//! - `read_again`: what is asked of the API server once more;
-//! - `scope`: which namespaces it works in;
-//! - `leadership`: which of several operators works;
-//! - `traces`: what each reconcile waited for, for a collector;
-//! - `calls`: names of the calls of the API server; `call_limit`: how long they may take;
-//! - `failpoints`: where the operator can be made to fail, in builds that ask for it;
-//! - `health`, `metrics`: the operator's own HTTP port.
+//! - `ensemble`: the controller and the stages of a reconcile;
+//! - `members`: the client that queries and reconfigures servers;
+//! - `key`: the root key from which the operator's passwords are derived;
+//! - `quantity`: parsing and comparison of Kubernetes quantities;
+//! - `scope`: the namespaces to watch;
+//! - `leadership`: leader election among operator replicas;
+//! - `calls`, `call_limit`, `read_retry`: names, timeouts and retries of API server requests;
+//! - `failpoints`: fault injection, in test builds only;
+//! - `health`, `metrics`, `traces`, `log_levels`: probes and observability.
 //!
-//! Several may run, and one of them works: two at a time would not break an ensemble, since steps
-//! carry preconditions, but could take two steps at once.
+//! Several replicas may run, but only the Lease holder is active. Steps carry preconditions, so two active operators
+//! would not corrupt an ensemble, but they could take two disruptive steps at once.
 
 pub mod call_limit;
 mod calls;

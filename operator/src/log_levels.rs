@@ -1,8 +1,8 @@
-//! Takes the levels of the log from a file while the operator runs.
+//! Reloads the log levels from a file while the operator runs.
 //!
-//! A file, since everybody in the cluster reaches the operator's port: who may write the ConfigMap behind the
-//! file may change the operator anyway. It is small, so it is simply read again: that follows the symbolic links
-//! by which a kubelet swaps a mounted ConfigMap.
+//! A file is used instead of an HTTP endpoint because any pod can reach the operator's port, whereas anyone who can
+//! edit the ConfigMap can modify the operator anyway. The file is small, so it is polled, which also follows the
+//! symlink swap by which the kubelet updates a mounted ConfigMap.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,13 @@ use std::time::Duration;
 use quorate_telemetry::{BadLevels, Levels, Log};
 use tokio::task::spawn_blocking;
 
-/// How often the file is read.
+/// Interval at which the log level file is polled.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Longest content, bytes.
+/// Maximum number of bytes read from the log level file.
 const LEN_MAX: u64 = 4096;
 
-/// Reads the file until the task is ended.
+/// Polls `file` and applies its log levels until the task is cancelled.
 pub async fn watch(log: Log, file: PathBuf) {
     follow(log, file, PERIOD).await;
 }
@@ -30,7 +30,7 @@ async fn follow(log: Log, file: PathBuf, period: Duration) {
         let Ok(found) = found else {
             return;
         };
-        // Said once, however long it stays.
+        // Act only on changes, so that a persistent error is logged once.
         if last.as_ref() != Some(&found) {
             take(&log, &file, &found);
             last = Some(found);
@@ -39,18 +39,18 @@ async fn follow(log: Log, file: PathBuf, period: Duration) {
     }
 }
 
-/// The levels that the file says, or why it says none.
+/// Reads and parses the log level file, or returns an error message.
 fn read(path: &Path) -> Result<Levels, String> {
     let mut text = String::new();
     let file = std::fs::File::open(path);
     file.and_then(|file| file.take(LEN_MAX).read_to_string(&mut text))
         .map_err(|e| e.to_string())?;
-    // Some editors put a byte order mark in front.
+    // Strip the byte order mark that some editors add.
     let text = text.trim_start_matches('\u{feff}').trim();
     text.parse().map_err(|e: BadLevels| e.to_string())
 }
 
-/// Levels that are none change nothing.
+/// Applies the parsed log levels. On an error, logs a warning and keeps the current levels.
 fn take(log: &Log, file: &Path, found: &Result<Levels, String>) {
     match found {
         Ok(levels) => log.set(Some(levels.clone())),
@@ -67,7 +67,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// Waits until the log has these levels.
+    /// Waits until `levels` are the active log levels.
     async fn waits_for(log: &Log, levels: &str) {
         let look = async {
             while log.in_force().levels != levels {

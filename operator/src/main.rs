@@ -1,4 +1,4 @@
-//! `quorate-operator`: arguments, telemetry, and the wiring of the parts.
+//! The `quorate-operator` binary: parses arguments, sets up telemetry and starts the controller.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// Wait between tries to reach the API server at the start.
+/// Delay between attempts to list ZkEnsembles at startup.
 const START_RETRY: Duration = Duration::from_secs(2);
 
 /// Runs ZooKeeper-compatible ensembles on Kubernetes.
@@ -72,7 +72,7 @@ struct RunArguments {
     /// Address of /healthz, /readyz and /metrics. 0.0.0.0 includes IPv6
     #[arg(long, env = "QUORATE_LISTEN", default_value = "0.0.0.0:8080")]
     listen: SocketAddr,
-    /// Name of this operator in the Lease, e.g. the name of its pod
+    /// Name of this operator instance in the Lease, e.g. its pod name
     #[arg(long, env = "QUORATE_POD_NAME", default_value = "quorate-operator")]
     pod_name: String,
     #[command(flatten)]
@@ -99,13 +99,13 @@ struct RunArguments {
     log_level_file: Option<PathBuf>,
 }
 
-/// The Lease of the operators, and the namespaces they watch.
+/// Options for the operators' Lease and the namespaces to watch.
 #[derive(Debug, clap::Args)]
 struct PlaceArguments {
-    /// Namespace of the operators' Lease and key. Defaults to the namespace of the kubeconfig's context
+    /// Namespace of the operators' Lease and key Secret. Defaults to the namespace of the kubeconfig's context
     #[arg(long, env = "QUORATE_POD_NAMESPACE")]
     pod_namespace: Option<String>,
-    /// Name of the Lease that the operators share, and prefix of the name of their key
+    /// Name of the Lease for leader election. The key Secret is named after it, with the suffix -key
     #[arg(long, env = "QUORATE_LEASE", default_value = "quorate-operator")]
     lease: String,
     /// Comma-separated namespaces to watch. Defaults to all
@@ -114,19 +114,19 @@ struct PlaceArguments {
 }
 
 impl PlaceArguments {
-    /// Where what belongs to the operators themselves is.
+    /// Returns the namespace of the operators' Lease and key Secret.
     fn namespace(&self, client: &Client) -> String {
         let given = self.pod_namespace.clone();
         given.unwrap_or_else(|| client.default_namespace().to_owned())
     }
 
-    /// Where ensembles are.
+    /// Returns the namespaces in which to watch ensembles.
     fn scope(&self) -> anyhow::Result<Scope> {
         Scope::new(self.namespaces.clone()).context("--namespaces")
     }
 }
 
-/// What ensembles may ask issuers of certificates for.
+/// Options that restrict the certificate issuers and host names that ensembles may request.
 #[derive(Debug, clap::Args)]
 struct IssuingArguments {
     /// Comma-separated issuers that are allowed in tls.issuerRef: ClusterIssuer/corp, or Issuer/* for any
@@ -148,16 +148,16 @@ impl IssuingArguments {
     }
 }
 
-/// The rules for the pods of ensembles.
+/// Options that restrict the pod settings of ensembles.
 #[derive(Debug, clap::Args)]
 struct PodArguments {
-    /// Give the pods of new ensembles no user and groups, because the cluster assigns them
+    /// Set no user and group ids on the pods of new ensembles, because the cluster assigns them
     #[arg(long, env = "QUORATE_ASSIGNED_IDS")]
     assigned_ids: bool,
-    /// Comma-separated groups of fields that templates may use. Defaults to none
+    /// Comma-separated groups of restricted fields that pod templates may use. Defaults to none
     #[arg(long, env = "QUORATE_POD_PERMISSIONS", value_delimiter = ',')]
     pod_permissions: Vec<Permission>,
-    /// Comma-separated service accounts that templates may use, or * for all. Defaults to none
+    /// Comma-separated service accounts that pod templates may use, or * for all. Defaults to none
     #[arg(long, env = "QUORATE_ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',')]
     allowed_service_accounts: Vec<String>,
 }
@@ -172,19 +172,19 @@ impl PodArguments {
     }
 }
 
-/// Who takes traces.
+/// Options for exporting traces to an OTLP collector.
 #[derive(Debug, clap::Args)]
 struct TraceArguments {
     /// Address of an OTLP collector (HTTP), e.g. http://collector:4318. Defaults to no traces
     #[arg(long, env = "QUORATE_TRACES_ENDPOINT")]
     traces_endpoint: Option<Endpoint>,
-    /// File with the CA of a collector whose address begins with https
+    /// File with the CA certificate of an https collector
     #[arg(long, env = "QUORATE_TRACES_CA_FILE", requires = "traces_endpoint")]
     traces_ca_file: Option<PathBuf>,
 }
 
 impl TraceArguments {
-    /// Begins to send traces where somebody takes them.
+    /// Starts exporting traces if a collector is configured.
     fn start(&self, pod_name: &str) -> anyhow::Result<ReconcileTraces> {
         let collector = self.traces_endpoint.clone();
         let collector = collector.map(|at| Collector::new(at, self.traces_ca_file.clone()));
@@ -232,7 +232,7 @@ fn print(text: &str) -> anyhow::Result<()> {
         .context("cannot write to standard output")
 }
 
-/// Says which operator works.
+/// Verifies that ZkEnsembles can be listed, waits for an active operator and prints its name.
 async fn check(arguments: &CheckArguments) -> anyhow::Result<()> {
     use std::io::Write as _;
     let client = Client::try_default()
@@ -291,7 +291,7 @@ async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the controller until it is asked to stop.
+/// Waits for the CRD and the Lease, then runs the controller until shutdown or until the Lease is lost.
 async fn work(
     arguments: &RunArguments,
     scope: &Scope,
@@ -344,7 +344,7 @@ async fn work(
     };
     let ended = tokio::select! {
         () = controller::run(Arc::new(context), scope, stopped(stop)) => Ok(()),
-        // Nothing of it may go on: the process ends, and the next one waits for the Lease.
+        // Losing the Lease cancels all reconciles and exits; the restarted process waits for the Lease again.
         () = leadership.lost() => Err(anyhow::anyhow!("another operator may be active")),
     };
     metrics.leads(false);
@@ -352,14 +352,14 @@ async fn work(
     ended
 }
 
-/// How the API server is reached. What it has no time for is repeated by `call_limit`.
+/// Infers the Kubernetes client config, with kube's built-in retries disabled in favor of `call_limit`.
 async fn configuration() -> Result<Config, kube::config::InferConfigError> {
     let mut config = Config::infer().await?;
     config.default_retry = false;
     Ok(config)
 }
 
-/// The ways to the API server and to the servers.
+/// Builds the clients for the API server and for the ensembles' servers.
 #[cfg(not(feature = "failpoints"))]
 async fn ways_out(
     _: &RunArguments,
@@ -373,7 +373,7 @@ async fn ways_out(
     Ok((client, TracedMembers::new(HttpMembers, traces.clone())))
 }
 
-/// The ways to the API server and to the servers, with failpoints on them.
+/// Builds the clients for the API server and for the ensembles' servers, both with failpoints.
 #[cfg(feature = "failpoints")]
 async fn ways_out(
     arguments: &RunArguments,
@@ -391,8 +391,8 @@ async fn ways_out(
     Ok((client, TracedMembers::new(members, traces.clone())))
 }
 
-/// This process as one of those that want to work. A container that starts again in its pod is
-/// another one than before.
+/// Creates this process's leader election candidate. A random suffix keeps its identity unique across container
+/// restarts in the same pod.
 fn lead(client: &Client, arguments: &RunArguments) -> Leadership {
     let random = RandomState::new().hash_one(std::process::id());
     let me = format!("{}_{random:016x}", arguments.pod_name);
@@ -400,7 +400,7 @@ fn lead(client: &Client, arguments: &RunArguments) -> Leadership {
     Leadership::new(client.clone(), &namespace, &arguments.place.lease, me)
 }
 
-/// Who writes events.
+/// Identifies this operator as the source of Kubernetes Events.
 fn reporter(arguments: &RunArguments) -> Reporter {
     Reporter {
         controller: "quorate-operator".to_owned(),
@@ -408,7 +408,7 @@ fn reporter(arguments: &RunArguments) -> Reporter {
     }
 }
 
-/// Returns a flag that turns true at SIGTERM or SIGINT.
+/// Returns a flag that becomes true on SIGTERM or SIGINT.
 fn stop_on_signal() -> anyhow::Result<watch::Receiver<bool>> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot wait for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot wait for SIGINT")?;
@@ -420,18 +420,18 @@ fn stop_on_signal() -> anyhow::Result<watch::Receiver<bool>> {
         }
         tracing::info!("stops");
         stop.send_replace(true);
-        // Receivers take a closed channel for a stop, so the sender must outlive this task.
+        // Keep the sender alive while receivers exist: they treat a closed channel as a stop signal.
         stop.closed().await;
     });
     Ok(flag)
 }
 
-/// Resolves when the flag is up; a closed channel means the same.
+/// Resolves when the stop flag is set or its channel is closed.
 async fn stopped(mut flag: watch::Receiver<bool>) {
     drop(flag.wait_for(|stop| *stop).await);
 }
 
-/// Waits until ensembles can be listed: a chart may install the CRD and the operator at once.
+/// Waits until ZkEnsembles can be listed, because a Helm chart may install the CRD and the operator at the same time.
 async fn wait_for_crd(client: &Client, scope: &Scope) {
     let place = scope.places().first().copied().flatten();
     let api: Api<ZkEnsemble> = scope::api(client, place);

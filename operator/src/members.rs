@@ -1,12 +1,10 @@
-//! The servers themselves: what they say (`GET /v1/status` on the admin port of each pod), and what
-//! they are asked to do.
+//! The operator's client for an ensemble's servers: status queries (`GET /v1/status` on the admin port) and commands.
 //!
-//! Pods are addressed by IP, never by name: the operator ships as a static binary on an empty
-//! base, where there is no resolver, and an address from the API server is fresher than DNS.
-//! A server that does not answer is an observation like any other and never an error.
+//! Pods are addressed by IP, never by name: the operator is a static binary in an empty image without a resolver, and
+//! addresses from the API server are fresher than DNS. An unresponsive server is an observation, never a reconcile
+//! error.
 
 mod credential;
-/// One HTTP exchange.
 mod http;
 mod old;
 mod report;
@@ -29,106 +27,105 @@ pub use report::{
     ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration, ReportedRole,
 };
 
-/// How long one server may take to tell its status: far above a round trip, below the interval of
-/// reconciling.
+/// Timeout of a server status request: far above a round trip, and below the requeue interval.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long a change of the members may take; the server's own bound is shorter.
+/// Timeout of a reconfiguration request; longer than the server's own timeout.
 const CHANGE_WITHIN: Duration = Duration::from_secs(35);
 
-/// How long a server may take to note whether it may vote: less than another operator waits for the
-/// Lease, for this must not be said late.
+/// Timeout of a bootstrap or migration vote request. Shorter than the Lease duration, because such a request must not
+/// arrive after another operator has taken over.
 const FORM_WITHIN: Duration = Duration::from_secs(5);
 
-/// Longest piece of a refusal that is shown to people.
+/// Maximum number of characters of a server's error message that are shown to users.
 const WORDS_LEN_MAX: usize = 300;
 
-/// Why a server gave no answer.
+/// A failure to get a usable response from a server.
 #[derive(Debug, thiserror::Error)]
 pub enum Silence {
-    /// No answer in time.
+    /// The server did not respond within the given timeout.
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
-    /// No connection.
+    /// The TCP connection to the server failed.
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
-    /// The exchange broke off.
+    /// The HTTP exchange failed after the connection was established.
     #[error(transparent)]
     Exchange(#[from] quorate_admin::http::ExchangeError),
-    /// An answer other than 200.
+    /// The server responded with an HTTP status other than 200.
     #[error("answered {0}")]
     Status(StatusCode),
-    /// Not what was asked for.
+    /// The response body is not the expected JSON.
     #[error("the answer is not valid: {0}")]
     Parse(#[source] serde_json::Error),
-    /// What was to be asked is no request.
+    /// The request could not be built, or a failpoint injected an error.
     #[error("cannot create the request: {0}")]
     Unaskable(String),
 }
 
-/// Why something was not done, or may not have been done.
+/// A command to a server that was rejected or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum Undone {
-    /// The server said no, and why.
+    /// The server rejected the command with this error message.
     #[error("refused: {0}")]
     Refused(String),
-    /// It is not known whether it was done: the next look at the servers tells.
+    /// The command may or may not have been executed; the next reconcile observes the result.
     #[error(transparent)]
     Unknown(#[from] Silence),
 }
 
-/// A change of the members, only from a certain config on.
+/// Body of `POST /v1/reconfig`: a membership change that is conditional on the current config version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// Version of the config that is to be changed, hexadecimal.
+    /// The config version that the change applies to, in hexadecimal.
     pub from_version: String,
-    /// Lines `server.N=..` of members that come, or come in another role.
+    /// The `server.N=...` lines of members to add or update.
     pub joining: Vec<String>,
-    /// Ids of members that go.
+    /// Server ids of the members to remove.
     pub leaving: Vec<u8>,
 }
 
-/// What an empty server is given when its ensemble begins.
+/// Parameters of the request that allows an empty server to vote in a new ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Beginning<'a> {
-    /// Id of the ensemble.
+    /// Id of the ensemble being bootstrapped.
     pub ensemble_id: &'a str,
-    /// The instance id of the process that was seen.
+    /// Instance id of the observed server process; a restarted process rejects the request.
     pub instance_id: &'a str,
-    /// Whether it begins with the data that was restored for it.
+    /// Whether the server starts from data restored from a backup.
     pub restored: bool,
 }
 
-/// What a new server is asked to do in a migration.
+/// A command to a new server during a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteAction {
-    /// Vote in place of the old server, which is stopped.
+    /// Start voting in place of the stopped old server.
     Vote,
-    /// Stop voting.
+    /// Stop voting in place of the old server.
     Withdraw,
-    /// Make it safe for the old server to start.
+    /// Make it safe for the old server to restart with its outdated data.
     Release,
 }
 
-/// The same, for one process and one spec: a request that comes late must do nothing.
+/// A migration command, fenced by instance id and spec generation so that a delayed request has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoteRequest<'a> {
-    /// What to do.
+    /// The migration command to execute.
     pub action: VoteAction,
-    /// The instance id of the process that was seen.
+    /// Instance id of the observed server process; a restarted process rejects the request.
     pub instance_id: &'a str,
-    /// Generation of the spec that asks for it.
+    /// The `metadata.generation` of the `ZkEnsemble` that the command was planned from.
     pub generation: i64,
 }
 
-/// The way to the servers; the seam where tests put made-up ones.
+/// Client interface to an ensemble's servers. Tests substitute simulated servers.
 pub trait Members: Send + Sync + 'static {
-    /// Asks the server at `ip` for its status.
+    /// Fetches the status of the server at `ip`.
     fn ask(&self, ip: IpAddr) -> impl Future<Output = Result<MemberReport, Silence>> + Send;
 
-    /// Tells the empty server at `ip` that its ensemble begins now, so that it may vote; in this
-    /// instance of its process only, for it may be another volume that is empty in the next one.
+    /// Allows the empty server at `ip` to vote because its ensemble is being bootstrapped. Valid only for the observed
+    /// process: after a restart, the empty volume might be a different one.
     fn form(
         &self,
         ip: IpAddr,
@@ -136,16 +133,16 @@ pub trait Members: Send + Sync + 'static {
         beginning: Beginning<'_>,
     ) -> impl Future<Output = Result<(), Undone>> + Send;
 
-    /// Asks the agent in the pod at `ip` how the backup is.
+    /// Fetches the backup status from the agent in the pod at `ip`.
     fn ask_backup(&self, ip: IpAddr) -> impl Future<Output = Result<BackupPage, Silence>> + Send;
 
-    /// Asks a server of an ensemble that is being migrated, at its client port.
+    /// Fetches the status of a server being migrated from, using four-letter words on its client port.
     fn ask_old(
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = Result<OldReport, Silence>> + Send;
 
-    /// Has the new server at `ip` take or give back the vote of an old one.
+    /// Tells the new server at `ip` to take over or give back the vote of an old server.
     fn move_vote(
         &self,
         ip: IpAddr,
@@ -153,7 +150,7 @@ pub trait Members: Send + Sync + 'static {
         request: VoteRequest<'_>,
     ) -> impl Future<Output = Result<(), Undone>> + Send;
 
-    /// Has the server at `ip` change the members.
+    /// Sends a membership change to the server at `ip`.
     fn reconfigure(
         &self,
         ip: IpAddr,
@@ -162,7 +159,7 @@ pub trait Members: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Undone>> + Send;
 }
 
-/// Asks over HTTP.
+/// The production `Members` client, which sends requests directly to the pods' IP addresses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HttpMembers;
 
@@ -219,7 +216,7 @@ impl Beginning<'_> {
             instance_id,
             restored,
         } = self;
-        // Servers of earlier versions refuse what they do not know.
+        // Omit `restored` unless it is true: older servers reject unknown parameters.
         let restored = if *restored { "&restored=true" } else { "" };
         format!("/v1/form?ensembleId={ensemble_id}&life={instance_id}{restored}")
     }
@@ -269,9 +266,9 @@ async fn deed(
         let (status, answer) = exchange(address, question).await?;
         match status {
             StatusCode::OK => return Ok(()),
-            // Nobody knows what became of it.
+            // The server timed out, so the command's outcome is unknown.
             StatusCode::GATEWAY_TIMEOUT => return Err(Silence::Status(status).into()),
-            // Nothing was done: it may know another password.
+            // The command was not executed. Try the next password, in case a key rotation is in progress.
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => why = words(status, &answer),
             _ => return Err(Undone::Refused(words(status, &answer))),
         }
@@ -279,7 +276,8 @@ async fn deed(
     Err(Undone::Refused(why))
 }
 
-/// What a refusal says, in the field of its JSON or as text.
+/// Extracts a server's error message from the JSON `error` field or the plain body, truncated and without control
+/// characters.
 fn words(status: StatusCode, body: &[u8]) -> String {
     #[derive(Deserialize)]
     struct Refusal {
@@ -311,7 +309,7 @@ mod tests {
 
     use super::*;
 
-    /// A server that answers one request; returns what it was asked beside the outcome.
+    /// Runs `ask` against a mock server that sends `answer` once. Returns the raw request and the result of `ask`.
     async fn answering<T>(answer: &str, ask: impl AsyncFnOnce(SocketAddr) -> T) -> (String, T) {
         let answer = answer.to_owned();
         let listener = TcpListener::bind((IpAddr::from([127, 0, 0, 1]), 0))
@@ -410,7 +408,8 @@ mod tests {
         assert!(matches!(outcome, Err(Undone::Unknown(_))), "{outcome:?}");
     }
 
-    /// A server that knows the operator by one of its passwords; returns how often it was asked.
+    /// Sends a command with the credential `presented` to a mock server that accepts only `accepted`. Returns the
+    /// number of requests and the result.
     async fn knowing(known: &Credential, shown: &Credential) -> (usize, Result<(), Undone>) {
         let listener = TcpListener::bind((IpAddr::from([127, 0, 0, 1]), 0))
             .await

@@ -1,5 +1,5 @@
-//! What the operator counts and shows, for Prometheus: its own work here, the ensembles in `ensembles`.
-//! Labels come from fixed sets of ours, and from names of objects that the operator made.
+//! The operator's Prometheus metrics. This file covers the operator's own activity, `ensembles` the state of each
+//! ensemble. Label values come only from fixed sets and from object names.
 
 mod ensembles;
 
@@ -17,7 +17,7 @@ use self::ensembles::Ensembles;
 pub(crate) use self::ensembles::View;
 use crate::ensemble::error::ReconcileError;
 
-/// Counters and the registry that they are read from.
+/// The operator's metrics and their Prometheus registry.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -32,11 +32,11 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes and registers all counters.
+    /// Creates and registers all metrics.
     ///
     /// # Errors
     ///
-    /// When two of them have one name, which would be a defect of this file.
+    /// Fails if a metric is invalid or registered twice, which would be a bug in this module.
     pub fn new() -> Result<Self, prometheus::Error> {
         let metrics = Self {
             registry: Registry::new(),
@@ -104,18 +104,18 @@ impl Metrics {
         }
     }
 
-    /// A step was taken, or something made, for one of the constant reasons.
+    /// Counts an executed step or an issued certificate, labelled by `reason`.
     pub(crate) fn stepped(&self, reason: &'static str) {
         self.steps.with_label_values(&[reason]).inc();
     }
 
-    /// Something was refused for one of the constant reasons, by this operator or to it.
+    /// Counts a spec, object or step that the operator, a server or the API server rejected, labelled by `reason`.
     pub(crate) fn refused(&self, reason: &'static str) {
         self.refusals.with_label_values(&[reason]).inc();
     }
 
-    /// Shows an ensemble as its status says that it is, from now on, and notes the operation that ended
-    /// with this status: `object` has the one before.
+    /// Updates an ensemble's gauges from its new `status`. If the operation in the previous status, `object.status`,
+    /// has ended, records its duration.
     pub(crate) fn shows(
         &self,
         object: &ZkEnsemble,
@@ -135,17 +135,17 @@ impl Metrics {
             .show(namespace, name, object.spec.suspend, status, view);
     }
 
-    /// A look at an ensemble begins; nothing is known of the last one if this is the first.
+    /// Records the start of a reconcile. Only an ensemble's first reconcile sets `zke_looked_at_seconds` here.
     pub(crate) fn looks(&self, namespace: &str, name: &str, now: Timestamp) {
         self.ensembles.looks(namespace, name, now);
     }
 
-    /// A look at an ensemble has come to its end.
+    /// Sets `zke_looked_at_seconds` after a successful reconcile of the ensemble.
     pub(crate) fn looked(&self, namespace: &str, name: &str, now: Timestamp) {
         self.ensembles.looked(namespace, name, now);
     }
 
-    /// Shows this ensemble no more.
+    /// Removes all metric series of the ensemble.
     pub(crate) fn forget(&self, namespace: &str, name: &str) {
         self.ensembles.forget(namespace, name);
     }
@@ -154,7 +154,7 @@ impl Metrics {
         self.status_writes.inc();
     }
 
-    /// Says whether this operator works. Who does not work knows nothing of ensembles.
+    /// Sets whether this operator holds the Lease. A standby operator exports no ensemble metrics.
     pub fn leads(&self, leads: bool) {
         self.leading.set(i64::from(leads));
         if !leads {
@@ -166,7 +166,7 @@ impl Metrics {
     ///
     /// # Errors
     ///
-    /// When they cannot be encoded.
+    /// Fails if the metrics cannot be encoded.
     pub fn text(&self) -> Result<String, prometheus::Error> {
         let mut buffer = Vec::new();
         TextEncoder::new().encode(&self.registry.gather(), &mut buffer)?;
@@ -174,7 +174,7 @@ impl Metrics {
     }
 }
 
-/// The operation that ended when one status followed another, and how long it took, s.
+/// Returns the kind and duration, in seconds, of the operation that ended between two consecutive statuses.
 fn ended(
     before: Option<&Operation>,
     after: Option<&Operation>,

@@ -1,14 +1,14 @@
-//! Sizes as Kubernetes writes them, compared by what they mean: `1Gi` is `1024Mi`.
+//! Parses Kubernetes quantities and compares them by value: `1Gi` equals `1024Mi`.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
-/// Decimal places that a quantity has at most.
+/// Maximum number of decimal places in a Kubernetes quantity.
 const PLACES: u32 = 9;
 
-/// Billionths in one of each decimal unit, as a power of ten.
+/// Decimal suffixes, each with the power of ten that converts it to nano-units (billionths).
 const DECIMAL: [(&str, u32); 10] = [
     ("n", 0),
     ("u", 3),
@@ -22,7 +22,7 @@ const DECIMAL: [(&str, u32); 10] = [
     ("E", 27),
 ];
 
-/// Each binary unit as a power of two.
+/// Binary suffixes, each with its power of two.
 const BINARY: [(&str, u32); 6] = [
     ("Ki", 10),
     ("Mi", 20),
@@ -32,28 +32,28 @@ const BINARY: [(&str, u32); 6] = [
     ("Ei", 60),
 ];
 
-/// The size of a volume, as it was written.
+/// A non-negative Kubernetes quantity, such as a volume size, that compares by value and keeps its original spelling.
 #[derive(Clone, Debug)]
 pub struct Size {
     quantity: Quantity,
-    /// Billionths of a byte: what `n` stands for.
+    /// The value in billionths of the base unit, the smallest fraction that a quantity can express.
     nanos: u128,
 }
 
 impl Size {
-    /// Reads a size; `None` when it is no quantity, or below zero, or larger than any disk.
+    /// Parses a quantity; `None` if it is malformed, negative or too large to represent.
     pub fn parse(quantity: &Quantity) -> Option<Self> {
         let nanos = nanos(&quantity.0)?;
         let quantity = quantity.clone();
         Some(Self { quantity, nanos })
     }
 
-    /// Billionths of one: of a byte, or of whatever is counted.
+    /// Returns the value in billionths of the base unit, e.g. of a byte or a CPU.
     pub(crate) fn nanos(&self) -> u128 {
         self.nanos
     }
 
-    /// As it was written.
+    /// Returns the quantity in its original spelling.
     pub fn quantity(&self) -> &Quantity {
         &self.quantity
     }
@@ -96,11 +96,11 @@ fn nanos(text: &str) -> Option<u128> {
     }
     let digits: u128 = format!("0{whole}{fraction}").parse().ok()?;
     let scaled = digits.checked_mul(unit_nanos(suffix)?)?;
-    // What is left over is less than a billionth of a byte.
+    // The division discards only fractions of a billionth of the base unit.
     Some(scaled / 10_u128.checked_pow(places)?)
 }
 
-/// Billionths of a byte in one of a unit.
+/// Returns the multiplier of a quantity suffix such as `Mi` or `e3`, in billionths of the base unit.
 fn unit_nanos(suffix: &str) -> Option<u128> {
     if let Some((_, power)) = DECIMAL.iter().find(|(unit, _)| *unit == suffix) {
         return 10_u128.checked_pow(*power);

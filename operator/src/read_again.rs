@@ -1,8 +1,8 @@
-//! Asks the API server again where something was only to be read and the answer got lost.
+//! Retries GET requests to the API server after a transport error, a timeout, or a 500 or 502 response.
 //!
-//! A reconcile reads dozens of objects before it does anything. Where one answer in thirty is lost, hardly any
-//! would get to its end, and each waits longer than the one before. What was to be written is not asked again:
-//! nobody knows whether it was done. The client itself repeats what was answered with 429, 503 or 504.
+//! A reconcile reads dozens of objects before it acts. If one response in thirty were lost, few reconciles would finish
+//! without retries, and the backoff would keep growing. Writes are not retried, because they may have been executed.
+//! `call_limit` handles 429, 503 and 504.
 
 use std::time::Duration;
 
@@ -13,22 +13,22 @@ use tower::buffer::BufferLayer;
 use tower::layer::util::Stack;
 use tower::retry::{Policy, RetryLayer};
 
-/// How often one thing is asked again.
+/// Maximum number of retries of one GET request.
 const AGAIN_MAX: u32 = 3;
 
-/// Pause before the first time; it doubles.
+/// Delay before the first retry; doubles with each further retry.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Requests that may wait for the connection.
+/// Capacity of the buffer in which requests wait for the underlying service.
 const REQUESTS_MAX: usize = 1024;
 
-/// Which requests are repeated, and how often each was.
+/// Tower retry policy for failed GET requests; counts the retries of one request.
 #[derive(Clone, Debug, Default)]
 pub struct ReadAgain {
     repeated: u32,
 }
 
-/// What goes around a client's service.
+/// Builds the tower layer that retries failed GET requests.
 pub fn layer() -> Stack<BufferLayer<Request<Body>>, RetryLayer<ReadAgain>> {
     let buffer = BufferLayer::new(REQUESTS_MAX);
     Stack::new(buffer, RetryLayer::new(ReadAgain::default()))
@@ -79,7 +79,8 @@ mod tests {
 
     use super::*;
 
-    /// Asks a server that fails so often before it answers; the outcome, and how often it was asked.
+    /// Sends a request to a mock server that first fails `failures` times, with a transport error if `cut` and
+    /// otherwise with 500. Returns the result and the number of attempts.
     async fn ask(method: Method, failures: u32, cut: bool) -> (Result<StatusCode, String>, u32) {
         let asked = Arc::new(AtomicU32::new(0));
         let counted = asked.clone();

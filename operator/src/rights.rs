@@ -1,4 +1,5 @@
-//! The page about rights says what the role of the operator has, and its policy does what it says.
+//! Tests that `docs/operator-rights.md` matches the Helm chart's RBAC rules, and that its example admission policy
+//! works as described.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::fixtures::{ensemble, tls};
 
-/// One rule: where it holds, the resource with the names that it is for, and the verbs.
+/// An RBAC rule as (scope, resource followed by its `resourceNames`, verbs).
 type Rule = (String, Vec<String>, Vec<String>);
 
 fn file(path: &str) -> String {
@@ -16,7 +17,7 @@ fn file(path: &str) -> String {
     std::fs::read_to_string(format!("{root}/{path}")).unwrap()
 }
 
-/// The words of a list in brackets.
+/// Parses a YAML flow sequence such as `[get, list]`.
 fn words(list: &str) -> Vec<String> {
     let inner = list.trim().strip_prefix('[').unwrap();
     let words = inner.strip_suffix(']').unwrap().split(',');
@@ -25,7 +26,7 @@ fn words(list: &str) -> Vec<String> {
         .collect()
 }
 
-/// The rules of the template: each begins with `apiGroups`, and its other lists follow, a line each.
+/// Parses the RBAC rules from the Helm template. Each rule must start with `apiGroups` and have one list per line.
 fn granted() -> BTreeSet<Rule> {
     let text = file("charts/quorate-operator/templates/rbac.yaml");
     let text = text.replace(r#"{{ include "quorate-operator.fullname" . }}"#, "NAME");
@@ -70,7 +71,7 @@ fn granted() -> BTreeSet<Rule> {
     rules
 }
 
-/// The rows of the table.
+/// Parses the RBAC rules from the table in `docs/operator-rights.md`.
 fn reported() -> BTreeSet<Rule> {
     let page = file("docs/operator-rights.md");
     let (_, table) = page
@@ -108,7 +109,7 @@ fn page_has_each_rule_of_the_role_and_no_other() {
     assert!(invented.is_empty(), "not in the role: {invented:?}");
 }
 
-/// What the policy of the page says to an ensemble.
+/// Evaluates the documented admission policy on an ensemble modified by `change`, and returns the violation messages.
 fn refused(change: impl FnOnce(&mut ZkEnsemble)) -> Vec<String> {
     let page = file("docs/operator-rights.md");
     let (_, policy) = page

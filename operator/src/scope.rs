@@ -1,28 +1,28 @@
-//! Which namespaces the operator works in: all of the cluster, or some that are named.
+//! The namespaces that the operator watches: the whole cluster or an explicit list.
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Resource};
 
-/// Longest name of a namespace.
+/// Maximum length of a Kubernetes namespace name.
 const NAME_LEN_MAX: usize = 63;
 
-/// Namespaces at most: there are watches of their own for each.
+/// Maximum number of explicitly listed namespaces; each needs its own set of watches.
 pub const NAMESPACES_MAX: usize = 50;
 
-/// Where the operator looks for ensembles.
+/// The set of namespaces in which the operator manages ensembles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
-    /// The namespaces; empty for all.
+    /// Sorted namespace names; empty means the whole cluster.
     namespaces: Vec<String>,
 }
 
-/// Why namespaces are no scope.
+/// An invalid list of namespaces to watch.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScopeError {
-    /// A name that no namespace can have.
+    /// The string is not a valid namespace name.
     #[error("{0:?} is not a namespace: write at most 63 characters of a-z, 0-9 and '-'")]
     Name(String),
-    /// Too many.
+    /// The list has more than [`NAMESPACES_MAX`] namespaces.
     #[error(
         "there are {0} namespaces, and at most {NAMESPACES_MAX} can be watched one by one: name fewer, or \
          none to watch all"
@@ -31,11 +31,11 @@ pub enum ScopeError {
 }
 
 impl Scope {
-    /// Takes the names of namespaces; none stands for all.
+    /// Validates and deduplicates namespace names. An empty list means the whole cluster.
     ///
     /// # Errors
     ///
-    /// When a name is none, or there are too many.
+    /// Fails if a name is invalid or there are more than [`NAMESPACES_MAX`].
     pub fn new(mut namespaces: Vec<String>) -> Result<Self, ScopeError> {
         if let Some(bad) = namespaces.iter().find(|name| !is_name(name)) {
             return Err(ScopeError::Name(bad.clone()));
@@ -48,7 +48,7 @@ impl Scope {
         Ok(Self { namespaces })
     }
 
-    /// What to watch, one by one: `None` is the whole cluster.
+    /// Returns each namespace to watch, or a single `None` for the whole cluster.
     pub fn places(&self) -> Vec<Option<&str>> {
         if self.namespaces.is_empty() {
             vec![None]
@@ -61,7 +61,7 @@ impl Scope {
     }
 }
 
-/// The objects of a kind in a namespace, or in the whole cluster.
+/// Returns the API for `K` in `namespace`, or across the whole cluster for `None`.
 pub fn api<K>(client: &Client, place: Option<&str>) -> Api<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,

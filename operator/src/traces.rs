@@ -1,7 +1,7 @@
-//! Traces: a span for each reconcile, and in it one for each call that it waited for.
+//! OpenTelemetry tracing: a span for each reconcile, with a child span for each outgoing call.
 //!
-//! The calls are seen in the way of the reconcile to the API server (`client`) and to the servers (`servers`).
-//! What the process asks besides is not traced: for its caches and the Lease, and to publish events.
+//! `client` wraps requests to the API server and `servers` wraps requests to the servers. Calls for the watch caches,
+//! the Lease and Events are not traced.
 
 mod client;
 mod servers;
@@ -17,18 +17,18 @@ use tokio::runtime::Handle;
 use client::TracedClient;
 pub use servers::TracedMembers;
 
-/// What the program is called in traces.
+/// Default OpenTelemetry service name of the operator.
 const SERVICE: &str = "quorate-operator";
 
-/// The traces of this operator; off, they do nothing.
+/// Creates and exports the operator's trace spans. Does nothing if no collector is configured.
 #[derive(Clone, Debug, Default)]
 pub struct ReconcileTraces(Option<Traces>);
 
 impl ReconcileTraces {
-    /// Begins where there is a collector.
+    /// Starts exporting traces to `collector`, or disables tracing if it is `None`.
     ///
     /// # Errors
-    /// What is said of it cannot be.
+    /// Fails if the collector's CA certificates cannot be read or the OpenTelemetry environment variables are invalid.
     pub fn start(
         collector: Option<&Collector>,
         pod_name: &str,
@@ -46,10 +46,10 @@ impl ReconcileTraces {
         Ok(Self(Some(traces)))
     }
 
-    /// Carries out a reconcile of this ensemble, and tells how that ends.
+    /// Runs `reconcile` in a new root span, and marks the span as failed on an error.
     ///
     /// # Errors
-    /// Those of the reconcile.
+    /// Returns the error of `reconcile` unchanged.
     pub async fn reconcile<T, E: Display>(
         &self,
         namespace: &str,
@@ -75,7 +75,8 @@ impl ReconcileTraces {
         result
     }
 
-    /// The way of the reconcile that is under way to the API server; `None` where there is none, or no trace.
+    /// Wraps `client` so that its requests become child spans of the current reconcile. Returns `None` outside a
+    /// reconcile or if tracing is off.
     pub fn client(&self, client: &Client) -> Option<Client> {
         let reconcile = self.under_way()?;
         let namespace = client.default_namespace().to_owned();
@@ -87,13 +88,13 @@ impl ReconcileTraces {
         Some(Client::new(traced, namespace))
     }
 
-    /// The reconcile that this task carries out.
+    /// Returns the trace context of the reconcile running on this task, if tracing is on.
     fn under_way(&self) -> Option<Context> {
         self.0.as_ref()?;
         Some(Context::current()).filter(Context::has_active_span)
     }
 
-    /// Begins the span of a call.
+    /// Starts the span of an outgoing call as a child of the `reconcile` span.
     fn call(&self, reconcile: &Context, name: String, about: Vec<KeyValue>) -> Option<Context> {
         let traces = self.0.as_ref()?;
         let builder = traces
@@ -105,7 +106,7 @@ impl ReconcileTraces {
         Some(reconcile.with_span(span))
     }
 
-    /// Sends what there is, and nothing any more.
+    /// Flushes pending spans and stops the exporter.
     pub async fn end(self) {
         if let Some(traces) = self.0 {
             traces.end().await;
@@ -113,7 +114,7 @@ impl ReconcileTraces {
     }
 }
 
-/// Ends a span.
+/// Ends the span in `context`, marking it as failed if there is an error.
 fn end<E: Display + ?Sized>(context: &Context, error: Option<&E>) {
     let span = context.span();
     if let Some(error) = error {

@@ -1,6 +1,6 @@
-//! Writes the objects by server-side apply, and only what is not as it was written last.
+//! Writes an ensemble's objects with server-side apply, skipping those that are unchanged since the last write.
 //!
-//! Objects are destructured field by field, so that a new kind of object cannot be forgotten.
+//! `Resources` is destructured without `..`, so that a new kind of object cannot be forgotten.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -27,48 +27,48 @@ use super::observe::{Observed, Prunable, PrunableKind};
 use super::refusals::Refusal;
 use super::undone::{Undone, contested, removed};
 
-/// What was written last, and the version that it had then: an object of that version is as it was
-/// written. Lost when the operator ends, and then everything is written once more.
+/// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
+/// skip redundant writes. After an operator restart every object is applied once more.
 #[derive(Debug, Default)]
 pub struct Ledger {
     entries: Mutex<BTreeMap<String, Entry>>,
-    /// Pods that are missing: since when, and when that was seen last.
+    /// For each missing pod, the first and the latest time at which it was observed missing.
     missing: Mutex<BTreeMap<String, [Timestamp; 2]>>,
-    /// Revisions of StatefulSets of which a pod was tried, and nothing was in its way.
+    /// For each StatefulSet, the latest revision whose pod passed a dry-run create.
     tried: Mutex<BTreeMap<String, String>>,
 }
 
-/// A pod that was not missed for so long has come meanwhile, s.
+/// Seconds after which a pod that was not observed missing again is assumed to exist, and its entry is dropped.
 const MISSED_S: i64 = 60;
 
-/// One object.
+/// Record of the last successful apply of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
-    /// Of what was wanted.
+    /// Fingerprint of the desired object that was applied.
     fingerprint: String,
-    /// Of what came of it.
+    /// The `resourceVersion` that the API server returned for the apply.
     resource_version: Option<String>,
 }
 
 impl Ledger {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        // A map of texts is whole after any panic.
+        // Ignore poisoning: a panic cannot leave the map inconsistent.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a pod of this revision could be made when one was tried.
+    /// Whether a pod of this StatefulSet revision has already passed a dry-run create.
     pub(super) fn is_tried(&self, set: &str, revision: &str) -> bool {
         let tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         tried.get(set).is_some_and(|found| found == revision)
     }
 
-    /// A pod of this revision can be made.
+    /// Records that a pod of this StatefulSet revision passed a dry-run create.
     pub(super) fn tried(&self, set: String, revision: String) {
         let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         tried.insert(set, revision);
     }
 
-    /// For how long a pod has been missing that is missing now, s.
+    /// Records that `pod` is missing at `now`, and returns for how many seconds it has been missing.
     pub(super) fn missing_for(&self, pod: &str, now: Timestamp) -> i64 {
         let missing = self.missing.lock();
         let mut missing = missing.unwrap_or_else(PoisonError::into_inner);
@@ -78,7 +78,7 @@ impl Ledger {
         now.as_second() - since.as_second()
     }
 
-    /// Whether this was written last, whatever became of it since.
+    /// Whether the last apply of the object had this fingerprint, even if the object was changed or deleted since.
     fn wrote(&self, key: &str, fingerprint: &str) -> bool {
         let entries = self.entries();
         entries
@@ -95,25 +95,28 @@ impl Ledger {
     }
 }
 
-/// What came of the objects.
+/// Result of applying an ensemble's objects.
 #[derive(Debug, Default)]
 pub struct Applied {
-    /// Those that the API server did not take.
+    /// Objects that the API server rejected.
     pub refusals: Vec<Refusal>,
-    /// What others had changed, and is as it was.
+    /// Changes by other writers that the apply reverted.
     pub undone: Vec<Undone>,
-    /// Whether something was refused without which servers must not start.
+    /// Whether an object that servers need in order to start was rejected: the ConfigMap, the peer Service or the
+    /// NetworkPolicy.
     pub is_held: bool,
 }
 
-/// Writes all objects that are not as wanted, the ones that pods depend on first, each over the
-/// version that was seen: an operator that was stopped in between must not undo what the next one did
-/// meanwhile. One that is refused keeps back only what depends on it.
+/// Applies all objects that differ from the desired state, starting with those that pods depend on. A rejected object
+/// blocks only the objects that depend on it.
+///
+/// Each write has the observed `resourceVersion` as a precondition, so that a paused operator cannot undo its
+/// successor's changes.
 ///
 /// # Errors
 ///
-/// When the API server does not answer, or something has changed; what was written stays, and the next
-/// reconcile goes on.
+/// Fails if the API server is unavailable or an object changed since it was observed. Earlier writes remain, and the
+/// next reconcile continues from there.
 pub async fn objects(
     client: &Client,
     namespace: &str,
@@ -158,7 +161,7 @@ pub async fn objects(
     if let Some(budget) = disruption_budget {
         to.apply(budget, "apply the PodDisruptionBudget").await?;
     }
-    // One that is on its way out is made again when it is gone.
+    // A terminating StatefulSet is recreated only after its deletion has completed.
     if !is_held && !seen.voter_set.as_ref().is_some_and(|set| set.terminating) {
         to.apply(voters, "apply the StatefulSet").await?;
     }
@@ -176,7 +179,7 @@ pub async fn objects(
     for set in observers.into_iter().filter(|_| !is_held) {
         to.apply(set, "apply the StatefulSet of a zone").await?;
     }
-    // One that is to go is made again when it is gone.
+    // A backup StatefulSet that is terminating or about to be pruned is recreated only after its deletion.
     let goes = |name: &str| seen.to_prune.iter().any(|object| object.name == name);
     let stays = |set: &StatefulSet| !goes(&set.name_any());
     let ends = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
@@ -186,11 +189,11 @@ pub async fn objects(
     Ok(())
 }
 
-/// Deletes what is not wanted any more; pods go with their StatefulSet.
+/// Deletes an object that the ensemble no longer needs. Deleting a StatefulSet also deletes its pods.
 ///
 /// # Errors
 ///
-/// When the API server refuses or does not answer. That it is gone already is no error.
+/// Fails if the API server rejects the request or is unreachable. An object that is already gone is not an error.
 pub async fn remove(
     client: &Client,
     namespace: &str,
@@ -221,7 +224,7 @@ pub async fn remove(
             "deleted, because the ensemble does not need it"
         ),
         Deletion::Overtaken => tracing::info!(namespace, ?kind, name, "already deleted"),
-        // The next look finds it again if it is there.
+        // If the object still exists, the next reconcile retries the deletion.
         Deletion::Late => tracing::warn!(namespace, ?kind, name, "not deleted in time"),
     }
     Ok(())
@@ -242,7 +245,7 @@ where
         .called("delete an object that is not needed")
 }
 
-/// Where objects are written.
+/// Applies objects in one namespace and collects the results.
 struct Target<'a> {
     client: &'a Client,
     namespace: &'a str,
@@ -280,7 +283,7 @@ impl Target<'_> {
             _ => Vec::new(),
         };
         if !fields.is_empty() {
-            // A field that someone else has changed by hand goes back to what the spec says.
+            // Another field manager changed some fields. Force the apply to restore the values from the spec.
             written = api.patch(&name, &params.force(), &patch).await;
         }
         let written = match written {

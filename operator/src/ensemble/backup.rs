@@ -1,5 +1,6 @@
-//! How the backup is, as a condition and on record. Nothing in either moves while all is well: the times in the
-//! record go on in large steps.
+//! Derives the `BackupHealthy` condition and `status.backup` from the backup agent's report.
+//!
+//! The recorded archive time advances in coarse steps, so that a healthy backup rarely causes a status write.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -10,16 +11,16 @@ use crate::ensemble::build::BACKUP_CONTAINER;
 use crate::ensemble::observe::{BackupPod, Observed};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// How long a write may be missing in the backup before that is called a fault, s: it is uploaded within a minute.
+/// Backup lag, in seconds, above which the backup is reported as late. A write is normally uploaded within a minute.
 const LATE_S: i64 = 300;
 
-/// How long the pod may take to start and to answer, s.
+/// Seconds that the backup pod may take to start and respond before it is reported as faulty.
 const START_GRACE_S: i64 = 120;
 
-/// Steps in which the record of the last archived write goes on, s.
+/// Minimum change, in seconds, before `status.backup.archivedUntil` is updated.
 const RECORD_STEP_S: i64 = 600;
 
-/// Says how the backup is; `None` where none is wanted.
+/// Computes the `BackupHealthy` condition; `None` if no backup is configured.
 pub fn condition(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -47,7 +48,7 @@ fn judge(
     let unready = pod.and_then(|pod| pod.unready_since.filter(|_| pod.ready_since.is_none()));
     let report = backup.report.as_ref();
     let error = report.and_then(|report| report.error.as_ref());
-    // The agent is there before the server that it asks.
+    // Ignore errors during startup: the backup agent is up before the server that it queries.
     let error = error.filter(|_| !unready.is_some_and(is_young));
     if let Some(error) = error {
         let message = format!("the backup to {place} fails: {error}");
@@ -91,7 +92,8 @@ fn judge(
     )
 }
 
-/// What the status has of it; `None` where none is wanted. What is not known stays as it was.
+/// Computes `status.backup`; `None` if no backup is configured. Without a report from the agent, the previous values
+/// are kept.
 pub fn on_record(
     before: Option<&BackupStatus>,
     ensemble: &ValidatedEnsemble,
@@ -129,7 +131,7 @@ pub fn on_record(
     })
 }
 
-/// Whether two messages differ only in words with digits: stores name each request in their errors.
+/// Whether two error messages differ only in words that contain digits. Object stores put a request id in each error.
 pub fn says_the_same(old: &str, new: &str) -> bool {
     fn plain(text: &str) -> impl Iterator<Item = &str> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric());
@@ -138,7 +140,7 @@ pub fn says_the_same(old: &str, new: &str) -> bool {
     plain(old).eq(plain(new))
 }
 
-/// Without the fraction, as the API server keeps it.
+/// Truncates to whole seconds, the precision that the API server stores.
 fn whole_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }

@@ -1,4 +1,4 @@
-//! Carries out the one step of a plan. Whatever became of it, the next look at the cluster tells.
+//! Executes the single step of a plan. The next reconcile observes the actual effect, whatever the outcome here.
 
 use std::collections::BTreeSet;
 
@@ -18,22 +18,22 @@ use super::validate::ValidatedEnsemble;
 use crate::members::{Beginning, Change, ConfigVersion, Credential, Members, VoteRequest};
 use crate::quantity::Size;
 
-/// What became of a step.
+/// Result of executing a plan step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// It was carried out.
+    /// The step succeeded.
     Done,
-    /// Things have changed by now: the plan is out of date and the next one decides.
+    /// The target object changed or disappeared after planning, so the step was skipped. The next reconcile replans.
     Overtaken,
-    /// A server said no, or did not say anything; in words.
+    /// A server or the API server rejected the step or did not respond. Holds the error message.
     Refused(String),
 }
 
-/// Carries out a step, if this operator is still the one that works.
+/// Executes a step after confirming that this operator still holds the Lease.
 ///
 /// # Errors
 ///
-/// When the API server does not answer or refuses for another reason than that things have changed.
+/// Fails if the Lease is lost, or on an API server error that does not map to a `StepOutcome`.
 #[expect(clippy::too_many_lines, reason = "one arm per step")]
 pub(super) async fn carry_out<M: Members>(
     context: &Context<M>,
@@ -134,7 +134,7 @@ fn log(ensemble: &ValidatedEnsemble, step: &Step, outcome: &Outcome) {
     }
 }
 
-/// Tells each of them; those that got it keep it when another one does not answer.
+/// Sends the bootstrap request to all `servers` concurrently. A failure on one server does not roll back the others.
 async fn form<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
@@ -183,7 +183,7 @@ async fn reconfigure<M: Members>(
     }
 }
 
-/// Asks for a larger volume, over the version of the claim that was seen.
+/// Raises the storage request of a PersistentVolumeClaim, if the claim still has the observed `resourceVersion`.
 async fn grow_volume(
     client: &Client,
     namespace: &str,
@@ -201,7 +201,11 @@ async fn grow_volume(
     outcome_of(patched).called("patch the claim of a volume")
 }
 
-/// Has a StatefulSet of this version run the pods of these ids. Not late: by then a new server may have the vote.
+/// Scales the StatefulSet being migrated from so that it runs exactly the servers `ids`, if it still has the observed
+/// `resourceVersion`.
+///
+/// The request has a short timeout: if it arrived late, it could restart an old server whose vote a new server has
+/// taken.
 async fn scale(
     client: &Client,
     namespace: &str,
@@ -231,7 +235,7 @@ fn outcome_of<K>(patched: Result<K, kube::Error>) -> Result<Outcome, kube::Error
     match patched {
         Ok(_) => Ok(Outcome::Done),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(Outcome::Overtaken),
-        // A quota or a rule of the cluster: that stops nothing else.
+        // A quota or policy rejected the patch. Only this step fails; the reconcile continues.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) => {
             Ok(Outcome::Refused(status.message))
         }
@@ -250,7 +254,7 @@ async fn delete_pod(
     Ok(deletion.called("delete a pod")?.into())
 }
 
-/// Deletes the StatefulSet of this version, and leaves its pods.
+/// Deletes a StatefulSet but keeps its pods, if it still has the observed uid and `resourceVersion`.
 async fn orphan_pods(
     client: &Client,
     namespace: &str,

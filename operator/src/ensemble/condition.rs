@@ -1,18 +1,18 @@
-//! A condition of the status, without its times.
+//! Status conditions as the planner computes them, before timestamps are added.
 
-/// Status of a condition.
+/// The `status` field of a Kubernetes condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConditionStatus {
-    /// It holds.
+    /// The condition holds.
     True,
-    /// It does not hold.
+    /// The condition does not hold.
     False,
-    /// It is not known.
+    /// The operator cannot determine whether the condition holds.
     Unknown,
 }
 
 impl ConditionStatus {
-    /// As the API writes it.
+    /// Returns the spelling used in the Kubernetes API.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -22,21 +22,21 @@ impl ConditionStatus {
     }
 }
 
-/// One condition without its times.
+/// A status condition without `lastTransitionTime` and `observedGeneration`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// Type of the condition.
+    /// The condition's `type`, e.g. `Ready`.
     pub kind: &'static str,
-    /// Whether it holds.
+    /// Whether the condition holds.
     pub status: ConditionStatus,
-    /// A constant for programs.
+    /// Machine-readable reason in CamelCase.
     pub reason: &'static str,
-    /// A sentence for people.
+    /// Human-readable explanation.
     pub message: String,
 }
 
 impl Condition {
-    /// Puts a condition together.
+    /// Creates a condition of type `kind`.
     pub fn new(
         kind: &'static str,
         status: ConditionStatus,

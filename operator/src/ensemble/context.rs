@@ -1,4 +1,4 @@
-//! What all stages of a reconcile work with.
+//! The clients, settings and in-memory state shared by all reconciles.
 
 use std::sync::Arc;
 
@@ -18,34 +18,34 @@ use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::traces::ReconcileTraces;
 
-/// What a reconcile works with; clones share what is remembered.
+/// Dependencies of a reconcile. Clones share the same in-memory state.
 #[derive(Clone)]
 pub struct Context<M> {
-    /// The way to the API server.
+    /// Client for the Kubernetes API server.
     pub client: Client,
-    /// The way to the servers.
+    /// Client for the ensemble's servers.
     pub members: M,
-    /// Whether this operator is the one that works.
+    /// Leader election state; confirms that this operator holds the Lease.
     pub leadership: Arc<Leadership>,
-    /// Settings of the operator.
+    /// Operator-wide settings and the root key.
     pub defaults: Defaults,
-    /// Counters.
+    /// The operator's Prometheus metrics.
     pub metrics: Metrics,
-    /// What time it is.
+    /// Returns the current time; replaced in tests.
     pub clock: fn() -> Timestamp,
-    /// Where events are written.
+    /// Publishes Kubernetes Events.
     pub recorder: Recorder,
-    /// What was written last.
+    /// Results of earlier applies and dry runs, used to avoid repeating them.
     pub ledger: Arc<Ledger>,
-    /// Other operators.
+    /// Tracks which ensembles are claimed by another operator installation.
     pub neighbours: Arc<Neighbours>,
-    /// Which ensemble is updated now.
+    /// Limits rollouts caused by an operator upgrade to one ensemble at a time.
     pub turns: Arc<Turns>,
-    /// What reconciles waited for.
+    /// Records trace spans for reconciles and their outgoing calls.
     pub traces: ReconcileTraces,
 }
 
-/// Namespace and name.
+/// Returns the namespace and the name of a `ZkEnsemble`.
 pub(super) fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileError> {
     let metadata = &object.metadata;
     let name = metadata.name.as_deref();
@@ -56,7 +56,7 @@ pub(super) fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileErro
     ))
 }
 
-/// Writes the status if it differs, and returns the object as it is then.
+/// Writes the status if it changed, and returns the up-to-date `ZkEnsemble`.
 pub(super) async fn write<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,

@@ -1,4 +1,4 @@
-//! The loop around `reconcile`: what wakes it, and how it backs off when it fails.
+//! The kube-rs controller around `reconcile`: its watches, concurrency, timeout and backoff.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -23,29 +23,29 @@ use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::scope::{Scope, api};
 
-/// Wait after the first failure; it doubles with each further one.
+/// Backoff after the first failed reconcile; doubles with each consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
-/// Longest wait between two tries: an API server that answers again is not to be waited for.
+/// Maximum backoff, kept short so that reconciles resume soon after the API server recovers.
 const BACKOFF_MAX: Duration = Duration::from_secs(20);
 
-/// Events within this time lead to one reconcile: a rollout of pods comes as a burst.
+/// Watch events within this window trigger a single reconcile; a pod rollout produces them in bursts.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 
-/// Ensembles that are worked on at the same time, over all namespaces.
+/// Number of concurrent reconciles, divided evenly among the watched namespaces, with at least one each.
 const CONCURRENCY: u16 = 8;
 
-/// Longest time that one reconcile may take: a change of members takes up to 35 s, and calls have limits of their
-/// own. It is ended then as if the operator had been killed, and tried again.
+/// Timeout of one reconcile; leaves room for a reconfiguration, which takes up to 35 s. On expiry the reconcile is
+/// cancelled, as if the operator had been killed, and retried.
 const RECONCILE_WITHIN: Duration = Duration::from_secs(60);
 
-/// A context with what the loop itself has to remember.
+/// The reconcile context plus each ensemble's count of consecutive failures.
 struct Loop<M> {
     context: Arc<Context<M>>,
     failures: Mutex<HashMap<String, u32>>,
 }
 
-/// Runs until `shutdown` resolves and the reconciles under way have ended.
+/// Runs the controller until `shutdown` resolves and the reconciles in progress have finished.
 pub async fn run<M: Members + Clone>(
     context: Arc<Context<M>>,
     scope: &Scope,
@@ -65,7 +65,7 @@ pub async fn run<M: Members + Clone>(
     futures::future::join_all(loops).await;
 }
 
-/// The same in one place.
+/// Runs the controller for one namespace, or for the whole cluster if `namespace` is `None`.
 async fn run_in<M: Members + Clone>(
     place: Option<&str>,
     state: Arc<Loop<M>>,
@@ -96,8 +96,8 @@ async fn run_in<M: Members + Clone>(
         .await;
 }
 
-/// Looks at how a run ended. Failures of `reconcile` are logged where they are counted; these are of the
-/// watches.
+/// Handles one result of the controller stream. Errors are logged at debug level only: `back_off` already logs failed
+/// reconciles.
 fn ended<T>(
     result: &Result<T, controller::Error<ReconcileError, watcher::Error>>,
     metrics: &Metrics,
@@ -105,7 +105,7 @@ fn ended<T>(
 ) {
     match result {
         Ok(_) => {}
-        // It was deleted: there is no reconcile of it any more.
+        // The ZkEnsemble was deleted and will not be reconciled again, so drop its state here.
         Err(controller::Error::ObjectNotFound(object)) => {
             let namespace = object.namespace.as_deref().unwrap_or_default();
             metrics.forget(namespace, &object.name);
@@ -115,7 +115,7 @@ fn ended<T>(
     }
 }
 
-/// Pods belong to the StatefulSet, so that the label leads to the ensemble.
+/// Maps a pod to its ensemble by label, because the pod's owner reference points to the StatefulSet.
 fn ensemble_of(pod: &Pod) -> Option<ObjectRef<ZkEnsemble>> {
     let name = pod.labels().get(ENSEMBLE_LABEL)?;
     Some(ObjectRef::new(name).within(&pod.namespace()?))
@@ -156,7 +156,7 @@ async fn run_one<M: Members + Clone>(
     result
 }
 
-/// Ends what takes too long: calls that hang must not keep an ensemble from being looked at.
+/// Cancels a reconcile after `limit`, so that a hung call cannot block the ensemble's later reconciles.
 async fn within<T>(
     limit: Duration,
     reconcile: impl Future<Output = Result<T, ReconcileError>>,
@@ -185,12 +185,12 @@ fn back_off<M: Members + Clone>(
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // A map of counters is whole after any panic.
+    // Ignore poisoning: a panic cannot leave the failure counts inconsistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Doubling with jitter: between half and all of the step, so that ensembles that failed together
-/// do not come back together.
+/// Exponential backoff with jitter: between half and all of the nominal delay, so that ensembles that failed together
+/// do not retry together.
 fn wait_after(failures: u32, random: u64) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     let step = BACKOFF_MIN.saturating_mul(1 << doublings).min(BACKOFF_MAX);

@@ -1,5 +1,6 @@
-//! What follows from a look: certificates, objects, and at most one step. What the API server does not take is
-//! noted, not thrown: the status is written whatever comes of it.
+//! The write phase of a reconcile: issues certificates, applies objects and executes at most one step.
+//!
+//! Rejections by the API server are collected instead of returned as errors, so that the status can report them.
 
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
@@ -22,42 +23,43 @@ use super::zones::zones_of;
 use super::{apply, build, certificates, events, migration, refusals, retained};
 use crate::members::Members;
 
-/// How long a pod may be missing before its controller is taken to have failed, s: it creates the pod and its claim
-/// within a moment.
+/// Seconds that a pod may be missing before the StatefulSet controller is assumed to have failed. It normally creates
+/// the pod and its claim almost immediately.
 const MISSING_S: i64 = 5;
 
-/// An ensemble as it was found.
+/// Inputs of the write phase: the ensemble, its observed state and the plan.
 pub(super) struct Found<'a> {
     pub(super) object: &'a ZkEnsemble,
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) observed: &'a Observed,
     pub(super) plan: &'a Plan,
-    /// What is on record of it.
+    /// The status as already written with the plan's decisions.
     pub(super) latched: &'a ZkEnsembleStatus,
 }
 
-/// What was done, and what was not.
+/// Accumulates what the write phase of a reconcile did, skipped or had rejected.
 #[derive(Debug, Default)]
 pub(super) struct Deeds {
-    /// Whether a certificate was made: then nothing else is done by what was seen before.
+    /// Whether a certificate was issued. The observed state is then stale, so the reconcile stops and requeues.
     pub(super) issued: bool,
     applied: Applied,
-    /// The ensemble that is updated before this one.
+    /// The ensemble (`namespace/name`) whose rollout must finish before this ensemble may restart a pod.
     after: Option<String>,
-    /// What a server or the cluster said instead of doing a step.
+    /// Error message from a server or the API server, if the plan's step failed.
     pub(super) failed: Option<String>,
-    /// Whether the step of the plan was tried.
+    /// Whether the plan's step was attempted.
     pub(super) stepped: bool,
-    /// Whether volumes do not say who the members are.
+    /// Whether the API server rejected recording the current membership on a volume claim.
     is_unnoted: bool,
 }
 
 impl Deeds {
-    /// Does it. What was done before an error stays noted.
+    /// Runs the write phase of a reconcile. Results recorded in `self` before an error are kept.
     ///
     /// # Errors
     ///
-    /// When the API server does not answer, when something has changed meanwhile, or another operator works.
+    /// Fails if an API server call fails, an object changed since it was observed, the Lease is lost or a certificate
+    /// cannot be issued.
     pub(super) async fn carry_out<M: Members>(
         &mut self,
         context: &Context<M>,
@@ -81,7 +83,7 @@ impl Deeds {
         if ensemble.suspend {
             return Ok(());
         }
-        // A pod whose Secret is of no use would not start.
+        // Apply nothing while the TLS Secret is unusable: new pods could not start.
         if certificates::usable(ensemble, observed.certificates.as_ref()) {
             self.write(context, found).await?;
         }
@@ -93,7 +95,7 @@ impl Deeds {
             let refusal = bring_back(context, &ensemble.namespace, &wanted).await?;
             self.applied.refusals.extend(refusal);
         }
-        // Known at once, and not only when the first pod may go.
+        // Dry-run each new pod template now, to report a rejection before the first restart is due.
         for (wanted, revision) in outdated(ensemble, observed) {
             let set = format!("{}/{}", ensemble.namespace, wanted.set);
             if context.ledger.is_tried(&set, &revision) {
@@ -110,7 +112,7 @@ impl Deeds {
         }
     }
 
-    /// Writes what is wanted, and removes what is not.
+    /// Builds and applies the desired objects, then prunes obsolete objects unless anything was rejected.
     async fn write<M: Members>(
         &mut self,
         context: &Context<M>,
@@ -133,7 +135,7 @@ impl Deeds {
         let (ledger, applied) = (&context.ledger, &mut self.applied);
         let written = apply::objects(client, namespace, ledger, wanted, observed, applied);
         Box::pin(written).await?;
-        // Afterwards: such a refusal must not keep the servers from starting.
+        // Added only after the apply, so that a rejected selector patch does not block the servers from starting.
         self.applied.refusals.extend(refusals);
         if !self.applied.refusals.is_empty() {
             return Ok(());
@@ -145,7 +147,7 @@ impl Deeds {
         Ok(())
     }
 
-    /// Changes the selectors of the old client Services of a migration.
+    /// During a migration, patches the selectors of the old client Services. Returns the rejected patches.
     async fn select_pods<M: Members>(
         context: &Context<M>,
         found: &Found<'_>,
@@ -160,7 +162,8 @@ impl Deeds {
         Ok(refusals)
     }
 
-    /// Notes at the volumes whose data is on them, for the time after the ensemble.
+    /// Annotates the volume claims with the ensemble id and membership, so that a recreated `ZkEnsemble` can adopt
+    /// them. Also adds missing labels and annotations from the spec.
     async fn note_origins<M: Members>(
         &mut self,
         context: &Context<M>,
@@ -183,8 +186,9 @@ impl Deeds {
         Ok(())
     }
 
-    /// Whether a step has to wait until the volumes say who the members are. Quorums of two configs in a row have a
-    /// server in common, others need not.
+    /// Whether `step` is a reconfiguration that must wait until the volume claims record the current membership.
+    ///
+    /// The annotations may lag by at most one config: only quorums of consecutive configs are certain to intersect.
     fn waits_for_notes(&self, step: &Step) -> bool {
         let changes_members = matches!(
             step,
@@ -193,7 +197,8 @@ impl Deeds {
         self.is_unnoted && changes_members
     }
 
-    /// Takes the step, unless it has to wait or could not be made good again.
+    /// Executes the plan's step, unless another ensemble's rollout goes first or the pod to restart could not be
+    /// recreated.
     async fn step<M: Members>(
         &mut self,
         context: &Context<M>,
@@ -238,19 +243,20 @@ impl Deeds {
         Ok(())
     }
 
-    /// Whether no pod can be made in the place of this one.
+    /// Whether the API server rejected a dry-run pod of the StatefulSet that `pod` belongs to.
     fn is_refused_for(&self, pod: &str) -> bool {
         let set = |name: &str| name.rsplit_once('-').map(|(set, _)| set.to_owned());
         let mut refusals = self.applied.refusals.iter();
         refusals.any(|refusal| refusal.kind == "Pod" && set(&refusal.name) == set(pod))
     }
 
-    /// Whether the API server refused something, which is to be tried again without a change of anything here.
+    /// Whether the API server rejected any object. The cause can disappear without a watch event, so the caller must
+    /// requeue.
     pub(super) fn is_refused(&self) -> bool {
         !self.applied.refusals.is_empty()
     }
 
-    /// Says what was not done, and why, in the conditions.
+    /// Updates the plan's conditions to report rejected objects and any wait for another ensemble's rollout.
     pub(super) fn show(&self, plan: &mut Plan) {
         let mut conditions = plan.conditions.iter_mut();
         let progressing = conditions.find(|c| c.kind == condition_type::PROGRESSING);
@@ -270,7 +276,8 @@ impl Deeds {
         refusals::show(&self.applied.refusals, &mut plan.conditions);
     }
 
-    /// Tells people what the API server refused, and what was undone; `before` is the status until now.
+    /// Publishes Events for reverted changes and rejected objects. Also logs and counts each rejection that the
+    /// previous status, `before`, did not mention.
     pub(super) async fn tell<M: Members>(
         &self,
         context: &Context<M>,
@@ -297,7 +304,8 @@ impl Deeds {
     }
 }
 
-/// Finds what keeps a missing pod away. Where nothing does, its controller is made to retry.
+/// Diagnoses a missing pod with a dry-run create. If the dry run passes but the pod stays missing, makes the
+/// StatefulSet controller retry.
 async fn bring_back<M: Members>(
     context: &Context<M>,
     namespace: &str,
@@ -314,7 +322,7 @@ async fn bring_back<M: Members>(
     Ok(refusal.or_else(|| unclaimed(wanted)))
 }
 
-/// Makes what is due of the certificates.
+/// Creates, renews or requests the CA or certificate that is due.
 async fn issue<M: Members>(
     context: &Context<M>,
     found: &Found<'_>,
@@ -332,7 +340,7 @@ async fn issue<M: Members>(
     Ok(())
 }
 
-/// Kind and name of the object that a certificate is made with.
+/// Returns the kind and name of the object that is written for the certificate action `due`.
 fn issued_as(ensemble: &ValidatedEnsemble, due: Due) -> (&'static str, String) {
     match due {
         Due::Authority(_) => ("Secret", ensemble.authority_secret_name()),

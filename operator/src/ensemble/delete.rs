@@ -1,4 +1,4 @@
-//! Deletions: of this very object, and not late.
+//! Deletes objects with a uid precondition and a short timeout.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -8,22 +8,22 @@ use kube::api::{Api, DeleteParams, Preconditions};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-/// How long a deletion may take: less than another operator waits for the Lease, for one that comes
-/// late could be a second one.
+/// Timeout of a deletion. Shorter than the Lease duration, because a deletion that arrives late could add to a
+/// disruption started by the next operator.
 pub(super) const DELETE_WITHIN: Duration = Duration::from_secs(5);
 
-/// What became of a deletion.
+/// Result of a delete request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deletion {
-    /// It goes.
+    /// The API server accepted the deletion.
     Done,
-    /// It was gone, or another one of that name is there.
+    /// The object was already gone, or its uid or `resourceVersion` no longer matches.
     Overtaken,
-    /// The API server did not answer in time.
+    /// The API server did not respond in time; the object may or may not be deleted.
     Late,
 }
 
-/// Deletes the object of this name if it has this uid, and the version in `params` if there is one.
+/// Deletes the named object if it still has `uid` and, when `params` specifies one, that `resourceVersion`.
 pub(super) async fn delete<K>(
     api: &Api<K>,
     name: &str,

@@ -1,4 +1,4 @@
-//! Where clients connect, for the status. Pure.
+//! Computes the client connect strings for `status.endpoints`. Does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -8,26 +8,25 @@ use quorate_crd::{Endpoint, ListenerType};
 use super::build::SECURE_CLIENT;
 use super::validate::ValidatedEnsemble;
 
-/// How a Service is reached.
+/// The ports and external addresses at which clients can reach a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exposure {
-    /// Ports for clients.
     ports: Vec<ClientPort>,
-    /// Addresses and names that a load balancer gave it.
+    /// IP addresses and host names from the Service's load balancer status.
     outside: Vec<String>,
 }
 
-/// A port for clients.
+/// One client port of a Service, plaintext or TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ClientPort {
     tls: bool,
     number: i32,
-    /// The port of every node that leads to it.
+    /// The `nodePort` that routes to this port, if one is allocated.
     node: Option<i32>,
 }
 
 impl Exposure {
-    /// Reads it of a Service, with its name.
+    /// Returns the name of a Service together with its ports and external addresses.
     pub(super) fn of(service: &Service) -> Option<(String, Self)> {
         let name = service.metadata.name.clone()?;
         let ports = service.spec.as_ref()?.ports.iter().flatten();
@@ -41,7 +40,7 @@ impl Exposure {
             .as_ref()
             .and_then(|s| s.load_balancer.as_ref());
         let given = balancer.and_then(|balancer| balancer.ingress.as_ref());
-        // As in an address: one of version 6 stands in brackets.
+        // Put IPv6 addresses in brackets, because a port is appended later.
         let bracketed = |ip: &String| match ip.contains(':') {
             true => format!("[{ip}]"),
             false => ip.clone(),
@@ -59,7 +58,7 @@ impl Exposure {
     }
 }
 
-/// Lists the ways for clients: the Service of the voters, those of zones, and the listeners.
+/// Lists the client endpoints: the voters' Service, each observer zone's Service, and the listeners.
 pub(super) fn endpoints(
     ensemble: &ValidatedEnsemble,
     services: &BTreeMap<String, Exposure>,
@@ -74,7 +73,7 @@ pub(super) fn endpoints(
         let service = ensemble.listener_name(listener);
         match listener.kind {
             ListenerType::ClusterIP => inside(service),
-            // Which nodes there are is for others to say.
+            // A NodePort listener reports only its ports; the operator does not list node addresses.
             ListenerType::NodePort => (service, Vec::new()),
             ListenerType::LoadBalancer => {
                 let given = services

@@ -1,62 +1,62 @@
-//! Why a reconcile failed. What is merely unfinished or unhealthy is not an error but a condition.
+//! Errors of a reconcile. An unfinished or unhealthy ensemble is reported as a condition, not as an error.
 
 use std::time::Duration;
 
 use kube::core::Status;
 
-/// Why the API server makes nothing in a namespace that is being deleted.
+/// Cause reason with which the API server rejects creating objects in a namespace that is being deleted.
 const TERMINATING: &str = "NamespaceTerminating";
 
-/// A reconcile that has to be tried again.
+/// A failure that aborts a reconcile, which is then retried.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileError {
     /// A call to the API server failed.
     #[error("{call}: {source}")]
     Api {
-        /// What was asked for, in words.
+        /// Description of the attempted call, e.g. "write the status".
         call: &'static str,
-        /// The answer.
+        /// The error returned by the Kubernetes client.
         #[source]
         source: Box<kube::Error>,
     },
-    /// Another operator may be at work; this one must take no step.
+    /// This operator no longer holds the Lease and must not execute any step.
     #[error("another operator is active ({})", holder.as_deref().unwrap_or("nobody holds the Lease"))]
     NotLeading {
-        /// Who is in the Lease.
+        /// The current Lease holder, if any.
         holder: Option<String>,
     },
-    /// It took too long.
+    /// The reconcile exceeded its timeout and was cancelled.
     #[error("not finished after {} s: the API server or the servers answer too slowly", after.as_secs())]
     TooLong {
-        /// When it was ended.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// A certificate could not be made.
+    /// Issuing a certificate failed.
     #[error(transparent)]
     Certificate(#[from] IssueError),
-    /// The object lacks a field that the API server always sets.
+    /// The `ZkEnsemble` lacks the named metadata field, which the API server always sets.
     #[error("the ZkEnsemble has no {0}")]
     Incomplete(&'static str),
 }
 
-/// A certificate could not be made.
+/// A failure to issue a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    /// The library refused, or the system gave no random bytes.
+    /// `rcgen` failed to generate or sign, or the system provided no random bytes.
     #[error("cannot create a certificate: {0}")]
     Rcgen(#[from] rcgen::Error),
-    /// The Secret of the authority is of no use, although it just was.
+    /// The CA Secret is unusable, although it was valid when observed.
     #[error("cannot sign a certificate: {0}")]
     Authority(String),
 }
 
 impl ReconcileError {
-    /// Whether an object had changed since it was read.
+    /// Whether the API server returned 409 Conflict, usually because the object changed after it was read.
     pub fn is_conflict(&self) -> bool {
         self.kind() == "conflict"
     }
 
-    /// Whether the namespace is being deleted, so that nothing can be made in it any more.
+    /// Whether the call failed because the namespace is being deleted and accepts no new objects.
     pub fn is_of_terminating_namespace(&self) -> bool {
         let Self::Api { source, .. } = self else {
             return false;
@@ -67,7 +67,7 @@ impl ReconcileError {
         is_terminating(status)
     }
 
-    /// Whether the CRD in the cluster is from before a field that was written.
+    /// Whether the write failed because the installed CRD is too old to declare one of the written fields.
     pub fn is_of_older_crd(&self) -> bool {
         let Self::Api { source, .. } = self else {
             return false;
@@ -78,7 +78,8 @@ impl ReconcileError {
         status.message.contains("field not declared in schema")
     }
 
-    /// Whether what was observed may be written all the same: nobody else works, and nothing has changed.
+    /// Whether the status may still be written after this error: there is no sign of a lost Lease, stale observations
+    /// or a terminating namespace.
     pub fn leaves_status(&self) -> bool {
         match self {
             Self::Api { .. } => !self.is_conflict() && !self.is_of_terminating_namespace(),
@@ -87,7 +88,7 @@ impl ReconcileError {
         }
     }
 
-    /// Names the kind of error for the metric, from a fixed set.
+    /// Returns the `kind` label for the error metric, from a fixed set.
     pub fn kind(&self) -> &'static str {
         let source = match self {
             Self::Api { source, .. } => source,
@@ -108,15 +109,15 @@ impl ReconcileError {
     }
 }
 
-/// Whether something is refused because its namespace is being deleted.
+/// Whether the API server rejected a request because the namespace is being deleted.
 pub(super) fn is_terminating(status: &Status) -> bool {
     let mut causes = status.details.iter().flat_map(|details| &details.causes);
     causes.any(|cause| cause.reason == TERMINATING)
 }
 
-/// Gives a failed call its name.
+/// Extension trait that converts a `kube::Error` into a `ReconcileError` naming the failed call.
 pub(crate) trait Called<T> {
-    /// Wraps the error, if there is one, with what was called.
+    /// Wraps an error in `ReconcileError::Api`, with `call` as the description of the request.
     fn called(self, call: &'static str) -> Result<T, ReconcileError>;
 }
 

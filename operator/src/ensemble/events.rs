@@ -1,5 +1,5 @@
-//! Tells people what was done and what was not, as events beside the ensemble. Kubernetes counts
-//! repeated ones together. That an event cannot be written stops nothing.
+//! Publishes Kubernetes Events on the `ZkEnsemble`. Repeated Events are merged into a series. A failure to publish is
+//! only logged.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder};
@@ -13,13 +13,13 @@ use super::refusals::Refusal;
 use super::status::News;
 use super::undone::Undone;
 
-/// What most events are about beside the ensemble.
+/// Kind of the related object of most Events.
 const POD: &str = "Pod";
 
-/// Longest note that the API server takes, bytes.
+/// Maximum length of an Event note that the API server accepts, in bytes.
 const NOTE_LEN_MAX: usize = 1024;
 
-/// Writes that a step was taken, or why it was not; nothing when it was overtaken.
+/// Publishes an Event for a step that succeeded or failed; none for a step skipped as stale.
 pub(super) async fn stepped(
     recorder: &Recorder,
     object: &ZkEnsemble,
@@ -36,13 +36,13 @@ pub(super) async fn stepped(
         reason: step.reason().to_owned(),
         note: Some(note),
         action: action(step),
-        // Repeated events are counted under the note of the first: those about another pod are others.
+        // A series of repeated Events keeps its first note. Naming the pod gives each pod its own series.
         secondary: step.pod().map(|pod| reference(object, POD, pod)),
     };
     publish(recorder, object, event).await;
 }
 
-/// Writes what happened to servers without the operator's doing.
+/// Publishes a warning Event for each server incident, such as a crash or an eviction.
 pub(super) async fn happened(recorder: &Recorder, object: &ZkEnsemble, news: &[News]) {
     for one in news {
         let event = Event {
@@ -56,7 +56,7 @@ pub(super) async fn happened(recorder: &Recorder, object: &ZkEnsemble, news: &[N
     }
 }
 
-/// Writes that something was made of the certificates.
+/// Publishes an Event for a CA or certificate that was created, renewed or requested.
 pub(super) async fn issued(recorder: &Recorder, object: &ZkEnsemble, due: Due) {
     let event = Event {
         type_: EventType::Normal,
@@ -68,7 +68,7 @@ pub(super) async fn issued(recorder: &Recorder, object: &ZkEnsemble, due: Due) {
     publish(recorder, object, event).await;
 }
 
-/// Writes that the ensemble is left as it is, and why.
+/// Publishes a warning Event that explains why the operator leaves the ensemble unchanged.
 pub(super) async fn refused(
     recorder: &Recorder,
     object: &ZkEnsemble,
@@ -85,7 +85,7 @@ pub(super) async fn refused(
     publish(recorder, object, event).await;
 }
 
-/// Writes what was decided about a request to recover.
+/// Publishes a warning Event when a request to recover from quorum loss is accepted or refused.
 pub(super) async fn recovered(recorder: &Recorder, object: &ZkEnsemble, decided: &Recovery) {
     let (reason, note) = match (&decided.refused, &decided.from, &decided.zxid) {
         (Some(why), ..) => ("RecoveryRefused", why.clone()),
@@ -107,13 +107,13 @@ pub(super) async fn recovered(recorder: &Recorder, object: &ZkEnsemble, decided:
     publish(recorder, object, event).await;
 }
 
-/// Writes which object the API server does not take. Kubernetes counts the same one together.
+/// Publishes a warning Event for an object that the API server rejected.
 pub(super) async fn not_taken(recorder: &Recorder, object: &ZkEnsemble, refusal: &Refusal) {
     let event = Event {
         type_: EventType::Warning,
         reason: refusal.reason.to_owned(),
         note: Some(refusal.message.clone()),
-        // Another field is another event: repeated ones have the note of the first.
+        // A series of repeated Events keeps its first note. Naming the field gives each field its own series.
         action: match &refusal.field {
             Some(field) => format!("Apply {field}"),
             None => "Apply".to_owned(),
@@ -123,7 +123,7 @@ pub(super) async fn not_taken(recorder: &Recorder, object: &ZkEnsemble, refusal:
     publish(recorder, object, event).await;
 }
 
-/// Writes that a change by somebody else was undone.
+/// Publishes a warning Event when the operator reverted another writer's change to an object.
 pub(super) async fn undone(recorder: &Recorder, object: &ZkEnsemble, undone: &Undone) {
     let Undone { kind, name, fields } = undone;
     let fields: Vec<String> = fields
@@ -143,7 +143,7 @@ pub(super) async fn undone(recorder: &Recorder, object: &ZkEnsemble, undone: &Un
     publish(recorder, object, event).await;
 }
 
-/// An object beside the ensemble.
+/// Builds a reference to an object in the ensemble's namespace, for an Event's `related` field.
 fn reference(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
     ObjectReference {
         api_version: (kind == POD).then(|| "v1".to_owned()),
@@ -154,8 +154,8 @@ fn reference(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
     }
 }
 
-/// What was done, in the API's words.
-/// Repeated events are counted under the note of the first: steps with other notes need other actions.
+/// Returns the Event `action` for a step. A series of repeated Events keeps its first note, so steps with different
+/// notes need different actions.
 fn action(step: &Step) -> String {
     let action = match step {
         Step::Form { .. } => "Form",

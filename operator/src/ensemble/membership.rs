@@ -1,30 +1,30 @@
-//! Who votes, at which version of the config. Pure.
+//! The ensemble's voter set and its config version, with conversions to and from the status. Does no I/O.
 
 use std::collections::BTreeSet;
 
 use crate::members::{ConfigVersion, ReportedConfig};
 
-/// Highest id of a voter: ids of observers begin above.
+/// Highest server id of a voter; observer ids start above it.
 pub const VOTER_ID_MAX: u8 = 31;
 
-/// The members that an ensemble agreed upon.
+/// One version of the ensemble's dynamic config: its voters and server lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// The zxid of the change that made it; 0 for the one that the ensemble began with.
+    /// The zxid of the reconfiguration that created this config; 0 for the initial config.
     pub version: ConfigVersion,
-    /// Ids of the servers that vote.
+    /// Server ids of the voters.
     pub voters: BTreeSet<u8>,
-    /// The lines of the servers, as the ensemble has them; empty for the one that it begins with.
+    /// The config's `server.N=...` lines as the ensemble reports them; empty for the initial config.
     pub lines: Vec<String>,
 }
 
 impl Membership {
-    /// Voters that make a quorum.
+    /// Returns the number of voters that form a majority.
     pub fn quorum(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    /// The same with other voters.
+    /// Returns a copy with the given voters, the same version and no server lines.
     pub fn with(&self, voters: BTreeSet<u8>) -> Self {
         Self {
             version: self.version,
@@ -33,7 +33,7 @@ impl Membership {
         }
     }
 
-    /// Reads what the status recorded; `None` when that is no membership.
+    /// Parses `status.membership`. Returns `None` if it has no voters, an id out of range or an invalid version.
     pub fn from_record(record: &quorate_crd::Membership) -> Option<Self> {
         let voters: BTreeSet<u8> = record.voters.iter().copied().collect();
         let usable = voters.iter().all(|id| (1..=VOTER_ID_MAX).contains(id));
@@ -44,7 +44,7 @@ impl Membership {
         })
     }
 
-    /// As the status records it.
+    /// Converts to the form stored in `status.membership`.
     pub fn to_record(&self) -> quorate_crd::Membership {
         quorate_crd::Membership {
             version: self.version.to_string(),

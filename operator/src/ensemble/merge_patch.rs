@@ -1,4 +1,4 @@
-//! Changes single fields of an object by a merge patch.
+//! Updates individual fields of an object with a JSON merge patch.
 
 use std::fmt::Debug;
 
@@ -10,11 +10,11 @@ use serde_json::Value;
 use super::error::{Called, ReconcileError};
 use super::refusals::Refusal;
 
-/// Merges `patch` into the object. That it was deleted meanwhile is no error.
+/// Sends a JSON merge patch, and returns the `Refusal` if the API server rejects it. A deleted object is ignored.
 ///
 /// # Errors
 ///
-/// When the API server does not answer, or `patch` names a version that is outdated.
+/// Fails if the API server is unavailable or `patch` contains an outdated `resourceVersion`.
 pub(super) async fn merge_patch<K>(
     api: &Api<K>,
     name: &str,

@@ -1,7 +1,7 @@
-//! Migration from a running ensemble: its Services lead to the new servers.
+//! Routes the Services of a running ensemble to the new servers during a live migration.
 //!
-//! The new servers first follow it without a vote. Then each old server is stopped, and the new server with its id
-//! votes in its place. The old ensemble is never reconfigured, so it does not matter whether it could be.
+//! The new servers first follow the old ensemble without a vote. Then each old server is stopped, and the new server
+//! with the same id votes in its place. The old ensemble is never reconfigured, so it need not support reconfiguration.
 //! `plan/migration.rs` decides the steps.
 
 mod selectors;

@@ -1,12 +1,13 @@
-//! Operators that know nothing of each other: each has a Lease of its own, and their namespaces overlap. The status
-//! of an ensemble names the Lease of the one that works on it, and others keep away.
+//! Decides which operator manages an ensemble when independent installations, each with its own Lease, watch the same
+//! namespace.
 //!
-//! Who finds another name there writes a question beside it. A working operator answers by taking the question
-//! out; one that was uninstalled does not, and whoever asked takes over. So nothing is written where there is one
-//! operator, and nobody's clock is compared with anybody else's.
+//! The managing operator claims the ensemble by writing its Lease name to `status.operator`. An operator that finds
+//! another's claim challenges it by setting `askedBy`. A running owner responds by clearing that field; an uninstalled
+//! owner does not, and the challenger takes over after a timeout. A single installation therefore needs no recurring
+//! writes, and no clocks are compared.
 //!
-//! Operators that know no such mark drop it when they write the status. Where that happens, this one keeps away
-//! for a while, too: two that write the same objects restart servers over and over.
+//! Older operator versions drop the claim when they write the status. An operator whose claim disappears also backs off
+//! for a while, because two operators that write the same objects would restart servers repeatedly.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -14,41 +15,41 @@ use std::sync::{Mutex, PoisonError};
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::WorkingOperator;
 
-/// How long an answer may take, s: longer than a reconcile, and than it takes until the next of several operators
-/// has their Lease.
+/// Seconds that an ensemble's owner has to respond to a challenge before another operator takes over. Longer than a
+/// reconcile, and than a Lease failover between the owner's replicas.
 pub(super) const ANSWER_WITHIN_S: i64 = 90;
 
-/// After so long it is asked again, s.
+/// Seconds to wait, after finding another operator active, before challenging it again.
 const ASK_AGAIN_S: i64 = 300;
 
-/// What is known of the marks of ensembles, by their uids. It is lost when the operator ends, and then it is waited
-/// for an answer anew.
+/// This operator's ownership state for each ensemble, by uid. Held in memory only, so a pending challenge's timeout
+/// starts over after a restart.
 #[derive(Debug, Default)]
 pub struct Neighbours(Mutex<BTreeMap<String, Seen>>);
 
-/// What was seen last.
+/// This operator's latest knowledge of who manages one ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Seen {
-    /// The mark of this operator.
+    /// `status.operator` names this operator.
     Mine,
-    /// The question of this operator, since then.
+    /// This operator's challenge to the owner has been pending since the given time.
     Asked(Timestamp),
-    /// That another one works, then.
+    /// Another operator was found to be active at the given time.
     Works(Timestamp),
-    /// That the CRD in the cluster has no marks.
+    /// The installed CRD is too old to have `status.operator`.
     NoMarks,
 }
 
-/// What follows from a mark.
+/// The action to take after reading the claim in `status.operator`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// This operator works.
+    /// Reconcile the ensemble; no claim needs to be written.
     Works,
-    /// It works when it has written this mark.
+    /// Write this claim to `status.operator`, then reconcile the ensemble.
     Marks(WorkingOperator),
-    /// It keeps away and writes this question.
+    /// Write this challenge to `status.operator`, and do not reconcile the ensemble.
     Asks(WorkingOperator),
-    /// It keeps away for so many seconds; whether that is news.
+    /// Leave the ensemble alone for `seconds`. `is_new` is set if the other operator was only just found to be active.
     KeepsAway { seconds: i64, news: bool },
 }
 
@@ -74,7 +75,7 @@ pub(super) fn decide(
     match (mark, *seen) {
         (None, Some(Seen::NoMarks)) => Turn::Works,
         (None, None | Some(Seen::Asked(_))) => Turn::Marks(mine()),
-        // Somebody works who asks nobody and answers nobody.
+        // Another operator was recently found active: neither claim nor challenge until the interval has passed.
         (_, Some(Seen::Works(since))) if passed(since) < ASK_AGAIN_S => Turn::KeepsAway {
             seconds: ASK_AGAIN_S - passed(since),
             news: false,
@@ -100,7 +101,7 @@ pub(super) fn decide(
                 news: false,
             }
         }
-        // The mark was taken away, or the question was answered.
+        // Another operator is active: it removed this operator's claim or responded to its challenge.
         (None, Some(Seen::Mine)) | (Some(_), Some(Seen::Asked(_))) => {
             *seen = Some(Seen::Works(now));
             Turn::KeepsAway {
@@ -120,7 +121,7 @@ pub(super) fn decide(
 
 impl Neighbours {
     pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Seen>> {
-        // A map of marks is whole after any panic.
+        // Ignore poisoning: a panic cannot leave the map inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -130,14 +131,14 @@ mod tests {
     use super::*;
     use crate::fixtures::seconds_ago;
 
-    /// Both look each ten seconds, and write what they decide.
+    /// Two simulated operators that share one ensemble's `status.operator`.
     struct Pair {
         mark: Option<WorkingOperator>,
         seen: [Option<Seen>; 2],
     }
 
     impl Pair {
-        /// One of them looks; whether it works.
+        /// Runs the ownership decision of operator `who` at second `at`. Returns whether it manages the ensemble.
         fn looks(&mut self, who: usize, at: i64) -> bool {
             let me = ["a/x", "b/y"][who];
             let now = seconds_ago(10_000 - at);

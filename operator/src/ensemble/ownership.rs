@@ -1,4 +1,5 @@
-//! Whether this operator manages an ensemble: reads and writes the marks by which `neighbours.rs` decides.
+//! Reads and writes the ownership claim in `status.operator`, to determine whether this operator manages an ensemble.
+//! The decision logic is in `neighbours.rs`.
 
 use std::time::Duration;
 
@@ -10,22 +11,22 @@ use super::events;
 use super::neighbours::{ANSWER_WITHIN_S, Seen, Turn, decide};
 use crate::members::Members;
 
-/// The reason, for events, the log and metrics.
+/// Reason used in Events, logs and metrics when another operator manages the ensemble.
 const REASON: &str = "AnotherOperator";
 
-/// Whose turn it is with an ensemble.
+/// Whether this operator or another installation manages an ensemble.
 pub(super) enum Whose {
-    /// That of this operator; the object as it is then.
+    /// This operator manages the ensemble. Holds the object as of the latest status write.
     Mine(Box<ZkEnsemble>),
-    /// Another one's; when to look again.
+    /// Another operator manages the ensemble. Holds the delay until the next check.
     Another(Duration),
 }
 
-/// Finds out whose turn it is, and says so in the status where it has to.
+/// Determines which operator manages the ensemble, writing a claim or a challenge to its status if needed.
 ///
 /// # Errors
 ///
-/// When the API server does not answer, or somebody was quicker.
+/// Fails if the status write fails, for example because another operator wrote first.
 pub(super) async fn whose<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
@@ -49,7 +50,7 @@ pub(super) async fn whose<M: Members>(
     match turn {
         Turn::Works => Ok(Whose::Mine(Box::new(object))),
         Turn::Marks(mark) => {
-            // A CRD from before there were marks drops or refuses them: that says nothing of others.
+            // An older CRD drops or rejects `status.operator`, which does not indicate another operator.
             let object = match put(context, object.clone(), mark).await {
                 Err(error) if error.is_of_older_crd() => object,
                 written => written?,
@@ -97,7 +98,7 @@ pub(super) async fn whose<M: Members>(
     }
 }
 
-/// Writes a mark into the status.
+/// Writes `claim` to `status.operator` and returns the updated object.
 async fn put<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,

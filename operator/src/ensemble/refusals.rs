@@ -1,4 +1,4 @@
-//! What the API server does not take, in words for people: the object, what to do, and its own words. Pure.
+//! Turns API server rejections into messages for users, with the object, a remedy and the original error. Does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use quorate_crd::condition_type;
 use super::condition::{Condition, ConditionStatus};
 use super::error::{ReconcileError, is_terminating};
 
-/// Longest text of the API server that is repeated, bytes: the note of an event has room for it.
+/// Maximum length of a quoted API server error, in bytes, chosen so that the message fits in an Event note.
 const WORDS_LEN_MAX: usize = 640;
 
-/// Refusals that a condition tells at most.
+/// Maximum number of rejected objects listed in a condition message.
 const REPORTED_MAX: usize = 3;
 
-/// Fields of pods, and the fields of the spec that they follow from. The first that fits counts.
+/// Maps substrings of pod field paths to the `ZkEnsemble` fields that they derive from. The first match wins.
 const FIELDS_OF_PODS: [(&str, &str); 9] = [
     (".resources", "resources"),
     ("affinity", "template.affinity"),
@@ -27,24 +27,24 @@ const FIELDS_OF_PODS: [(&str, &str); 9] = [
     ("annotations", "template.annotations"),
 ];
 
-/// An object that the API server did not take.
+/// An object that the API server rejected, e.g. by validation, a quota, RBAC or an admission policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Kind of the object.
+    /// Kubernetes kind of the rejected object.
     pub kind: String,
-    /// Its name.
+    /// Name of the rejected object.
     pub name: String,
-    /// Why, as a constant for programs.
+    /// Machine-readable reason for conditions and Events, e.g. `QuotaExceeded`.
     pub reason: &'static str,
-    /// The field of the spec that it follows from, where that is known.
+    /// The `ZkEnsemble` spec field that caused the rejection, if known.
     pub field: Option<String>,
-    /// A sentence for people.
+    /// Human-readable explanation, including the remedy.
     pub message: String,
 }
 
 impl Refusal {
-    /// Reads what the API server said of an object; `None` when that is no refusal, and may be another answer the
-    /// next time.
+    /// Classifies an API server error for the given object. Returns `None` if it is transient or caused by a
+    /// terminating namespace.
     pub fn of(kind: &str, name: &str, status: &Status) -> Option<Self> {
         let text = status.message.as_str();
         let taken = match status.code {
@@ -71,11 +71,11 @@ impl Refusal {
         })
     }
 
-    /// Takes an error for the refusal of this object, if it is one.
+    /// Converts `error` into a `Refusal` of the given object.
     ///
     /// # Errors
     ///
-    /// The error itself when it is none.
+    /// Returns `error` unchanged if it is not a rejection by the API server.
     pub fn from_error(
         error: ReconcileError,
         kind: &str,
@@ -90,14 +90,15 @@ impl Refusal {
         Err(error)
     }
 
-    /// Whether servers wait for the object.
+    /// Whether servers depend on the rejected object: everything except PodDisruptionBudgets and client-facing
+    /// Services.
     fn holds_servers(&self) -> bool {
         self.kind != "PodDisruptionBudget"
             && (self.kind != "Service" || self.name.ends_with("-peers"))
     }
 }
 
-/// The reason as a constant, and the remedy.
+/// Returns the machine-readable reason and the suggested remedy for a rejection.
 fn judge(status: &Status, field: Option<&str>) -> (&'static str, String) {
     let text = status.message.as_str();
     let quota = |mark| Some(text.split_once(mark)?.1.split([',', ':']).next()?.trim());
@@ -133,12 +134,12 @@ fn judge(status: &Status, field: Option<&str>) -> (&'static str, String) {
     ("ObjectInvalid", remedy)
 }
 
-/// Whether the operator may not do what it tried.
+/// Whether the API server denied the request because the operator lacks an RBAC permission.
 pub(super) fn lacks_right(status: &Status) -> bool {
     status.code == 403 && status.message.contains("User \"") && status.message.contains(" cannot ")
 }
 
-/// The field of the spec that a field of an object follows from.
+/// Maps `path`, a field of a generated object, to the `ZkEnsemble` spec field that it derives from.
 fn field_of(kind: &str, name: &str, said: &str) -> Option<String> {
     match kind {
         "StatefulSet" | "Pod" => {
@@ -146,7 +147,7 @@ fn field_of(kind: &str, name: &str, said: &str) -> Option<String> {
                 return Some("image".to_owned());
             }
             let set = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
-            // Those of the backup are as the voters are.
+            // The backup pod uses the voters' settings, so its fields map to `voters`.
             let servers = if set.contains("-observer-") {
                 "observers"
             } else {
@@ -162,13 +163,13 @@ fn field_of(kind: &str, name: &str, said: &str) -> Option<String> {
     }
 }
 
-/// A PriorityClass that is not there is no wrong field to the API server.
+/// Detects a missing PriorityClass from the error text, because the API server does not attribute it to a field.
 fn priority_class(text: &str) -> Option<&str> {
     text.contains("PriorityClass")
         .then_some("priorityClassName")
 }
 
-/// The API server's own words, the same each time: it lists what is wrong in any order.
+/// Returns the API server's error text, truncated. Causes are sorted, because their order varies between responses.
 fn words(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes);
     let causes: BTreeSet<String> = causes
@@ -186,7 +187,8 @@ fn words(status: &Status) -> String {
     words
 }
 
-/// Says in the conditions what is refused. What was observed stays said.
+/// Reports rejected objects in the `Degraded`, `Ready` and `Progressing` conditions. An existing fault message is kept,
+/// after the rejections.
 pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
     let Some(first) = refusals.first() else {
         return;
@@ -212,7 +214,7 @@ pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
                     waits || condition.status == ConditionStatus::True,
                 )
             }
-            // Nothing goes on, whatever was to be done next.
+            // A rejected object blocks all progress, whichever step was planned next.
             condition_type::PROGRESSING if held || waits => (ConditionStatus::False, true),
             _ => continue,
         };
@@ -297,7 +299,7 @@ mod tests {
         assert_eq!(conditions[0], before[0]);
         assert_eq!(conditions[1].reason, "ObjectInvalid");
         assert!(conditions[1].message.ends_with("; a-voter-1 crashes"));
-        // Servers need no Service for clients.
+        // A rejected client Service does not block the servers, so `Ready` and `Progressing` are unchanged.
         assert_eq!(conditions[2..], before[2..]);
     }
 }

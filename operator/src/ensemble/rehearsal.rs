@@ -1,6 +1,7 @@
-//! Whether a pod can be made: it is created by a dry run, as the controller of StatefulSets would make it, but for
-//! its name. Some API servers look into a template only when a pod is made of it, and quotas and policies of pods
-//! always do: a server that works must not be taken away for a pod that cannot be.
+//! Checks with a dry-run create that the StatefulSet controller would be able to create a pod.
+//!
+//! Quotas and pod policies are enforced only when a pod is created, and some API servers validate a template only then.
+//! A working server must not be deleted if its replacement would be rejected.
 
 use std::collections::BTreeMap;
 use std::sync::Once;
@@ -22,19 +23,20 @@ use super::refusals::{Refusal, lacks_right};
 use super::validate::ValidatedEnsemble;
 use crate::quantity::Size;
 
-/// What is said once when no pod can be tried.
+/// Ensures that the warning about unavailable dry runs is logged only once.
 static UNTRIED: Once = Once::new();
 
-/// A pod, and the StatefulSet that is to make it.
+/// A pod to check with a dry run, and the StatefulSet that would create it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) set: String,
     pub(super) pod: String,
-    /// The claim of its volume, if that is missing, too.
+    /// Name of the pod's PersistentVolumeClaim, if the claim is missing too.
     pub(super) claim: Option<String>,
 }
 
-/// The first pod that is missing of each StatefulSet, although its controller knows of it.
+/// Returns the first missing pod of each StatefulSet. Skips StatefulSets that are terminating or that their controller
+/// has not yet processed.
 pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<Wanted> {
     let knows = |set: &&ServerSet| !set.terminating && set.update_revision.is_some();
     let voters = observed.voter_set.as_ref().filter(knows).and_then(|set| {
@@ -75,7 +77,7 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
     voters.into_iter().chain(others).collect()
 }
 
-/// One pod of each StatefulSet that is to come back from another template, and the revision of that.
+/// Returns one pod with an outdated revision from each StatefulSet, together with the revision that will replace it.
 pub(super) fn outdated(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<(Wanted, String)> {
     let voters = observed.voter_set.as_ref();
     let voters = voters.map(|set| (ensemble.voter_set_name(), set, &observed.voters));
@@ -100,8 +102,8 @@ pub(super) fn outdated(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec
     outdated.collect()
 }
 
-/// What is known where nothing is in the way of a pod: its controller makes the volume claim first, and does not get
-/// on with that.
+/// Reports a pod's missing PersistentVolumeClaim as a `Refusal`. If the pod passes a dry run, the StatefulSet
+/// controller must be failing to create the claim, which it does first.
 pub(super) fn unclaimed(wanted: &Wanted) -> Option<Refusal> {
     let (name, set) = (wanted.claim.as_ref()?, &wanted.set);
     Some(Refusal {
@@ -116,12 +118,12 @@ pub(super) fn unclaimed(wanted: &Wanted) -> Option<Refusal> {
     })
 }
 
-/// Tries the pod; `goes` says that the one of that name is there and goes first. `None` when nothing is known to
-/// be in its way.
+/// Dry-runs the creation of a pod, and returns the `Refusal` if it is rejected. With `replaces_existing`, the current
+/// pod of that name will be deleted first, so its quota usage counts as free.
 ///
 /// # Errors
 ///
-/// When the API server does not answer, or as if it were overloaded.
+/// Fails if the API server is unreachable or returns a transient error.
 pub(super) async fn rehearse(
     client: &Client,
     namespace: &str,
@@ -158,14 +160,15 @@ pub(super) async fn rehearse(
     let there = found.find(|pod| pod.metadata.name.as_ref() == Some(&wanted.pod));
     let taken = match there {
         Some(there) if goes => has_room(&status.message, &there).unwrap_or(false),
-        // It came meanwhile.
+        // The missing pod has been created in the meantime.
         Some(_) => true,
         None => false,
     };
     Ok((!taken).then_some(refusal))
 }
 
-/// Whether the answer says nothing of the pod, because pods cannot be tried here.
+/// Whether the dry run itself is unavailable, because RBAC forbids it or a webhook does not support it. Warns once if
+/// so.
 fn is_untold(status: &Status) -> bool {
     let untold = lacks_right(status) || status.message.contains("does not support dry run");
     if untold {
@@ -180,7 +183,8 @@ fn is_untold(status: &Status) -> bool {
     untold
 }
 
-/// The pod as the controller makes it, under another name; `None` of a set without a template.
+/// Builds the pod that the StatefulSet controller would create, named `{name}-try`. Returns `None` if the set lacks a
+/// pod template.
 fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
     let spec = set.spec.as_ref()?;
     let mut pod = spec.template.spec.clone()?;
@@ -214,7 +218,7 @@ fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned())),
     );
-    // Some clusters refuse pods that belong to nobody.
+    // Some clusters reject pods without an owner reference.
     metadata.owner_references = Some(vec![OwnerReference {
         api_version: "apps/v1".to_owned(),
         kind: "StatefulSet".to_owned(),
@@ -230,7 +234,8 @@ fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
     })
 }
 
-/// Whether a quota that is exceeded has room when a pod goes; `None` where it was no quota that refused.
+/// Whether the ResourceQuota exceeded in `message` has enough room once the pod `replaced` is deleted. Returns `None`
+/// if `message` is not a quota error.
 fn has_room(message: &str, goes: &Pod) -> Option<bool> {
     let (_, amounts) = message.split_once("exceeded quota: ")?;
     let (_, amounts) = amounts.split_once(", requested: ")?;
@@ -248,7 +253,7 @@ fn has_room(message: &str, goes: &Pod) -> Option<bool> {
         .try_fold(true, |all, fits| Some(all && fits?))
 }
 
-/// Amounts as a quota lists them.
+/// Parses the `name=quantity,...` list of a quota error into amounts in billionths of a unit.
 fn read(text: &str) -> BTreeMap<&str, u128> {
     let pairs = text
         .split(',')
@@ -259,7 +264,7 @@ fn read(text: &str) -> BTreeMap<&str, u128> {
         .collect()
 }
 
-/// What a pod has of a resource that a quota counts.
+/// Returns the pod's usage of the quota resource `name`, in billionths of a unit.
 fn share_of(pod: &Pod, name: &str) -> u128 {
     if matches!(name, "pods" | "count/pods") {
         return read("pods=1").into_values().sum();

@@ -1,8 +1,8 @@
-//! Volumes that outlive their ensemble: what the operator notes at their claims, so that a `ZkEnsemble` that is deleted
-//! and created again continues with its data; and what a new one makes of it.
+//! Lets a deleted and recreated `ZkEnsemble` continue with its retained volumes. The operator annotates each volume
+//! claim with the ensemble id and membership, and a new object adopts both.
 //!
-//! The servers refuse a volume of another ensemble (`quorate.identity`), so a new object takes over the id. With the
-//! id it takes over the members: then an empty volume among the others counts as a lost one, and has no vote.
+//! The id is needed because servers refuse a volume of another ensemble (`quorate.identity`). The membership is needed
+//! so that an empty volume among the others counts as lost data, and its server starts without a vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,24 +19,25 @@ use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
 use super::validate::volumes::VolumeSpec;
 
-/// Longest line of a member that is taken over, bytes.
+/// Maximum length, in bytes, of a `server.N=...` line adopted from a claim annotation.
 const LINE_LEN_MAX: usize = 1024;
 
-/// Why a new ensemble cannot begin now.
+/// The reason that a new ensemble cannot be created yet, with a message for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Hindrance {
-    /// Something of the ensemble before it is on its way out.
+    /// Pods or claims of an earlier ensemble of the same name are still being deleted.
     Leaving(String),
-    /// A person has to decide about the volumes.
+    /// The retained volumes have conflicting, missing or invalid annotations, which a user must resolve.
     Unclear(String),
 }
 
-/// Gives a new ensemble the id, and the members, of the one that left its volumes. Nothing is created before.
+/// Gives a new ensemble the id and membership recorded on retained volume claims, if any. Runs before any object is
+/// created.
 pub(super) fn take_over(
     ensemble: ValidatedEnsemble,
     observed: &Observed,
 ) -> Result<ValidatedEnsemble, Hindrance> {
-    // What belongs to a StatefulSet that is gone goes as well, as soon as Kubernetes comes to it.
+    // Claims owned by a deleted StatefulSet are about to be garbage-collected, so treat them as terminating.
     let all = (observed.volumes.values()).chain(observed.log_volumes.values());
     let owned = all.filter(|volume| volume.owned);
     let owned = owned.filter(|_| observed.voter_set.is_none());
@@ -62,12 +63,14 @@ pub(super) fn take_over(
     let known = volumes().filter_map(|(_, volume)| volume.origin.ensemble_id.as_ref());
     let ids: BTreeSet<&String> = known.collect();
     let Some(ensemble_id) = ids.first() else {
-        // Volumes of an older operator. If they have data, their servers say whose it is.
+        // No annotated volumes: any that exist are from an older operator version. Their servers verify the ensemble id
+        // on disk.
         return Ok(ensemble);
     };
     let members = newest_members(&ensemble, observed)?;
-    // Nobody knows whose data is on a volume without a note. That matters only where its server starts with a vote.
-    // Any other, such as one that was being added, joins like a new voter, and refuses data of another ensemble.
+    // A volume without an ensemble id annotation has an unknown origin, which matters only if its server starts as a
+    // voter. Any other server, such as one that was being added, joins like a new voter and refuses another ensemble's
+    // data.
     let votes = |id: &u8| match &members {
         Some(members) => members.voters.contains(id),
         None => *id <= ensemble.replicas,
@@ -91,7 +94,7 @@ pub(super) fn take_over(
     })
 }
 
-/// The members of the newest config that is noted.
+/// Returns the membership with the highest config version among the volume claims' annotations.
 fn newest_members(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -118,8 +121,8 @@ fn newest_members(
     Ok(newest)
 }
 
-/// Reads the members as they are noted. Their lines go to the configuration of the servers as they are, so nothing
-/// else may be in them.
+/// Parses a claim's membership annotation. Its lines are copied verbatim into the servers' config, so only well-formed
+/// `server.` lines are accepted.
 fn read_members(text: &str) -> Option<Membership> {
     let members = Membership::from_record(&serde_json::from_str(text).ok()?)?;
     let is_member = |line: &String| {
@@ -130,7 +133,7 @@ fn read_members(text: &str) -> Option<Membership> {
     members.lines.iter().all(is_member).then_some(members)
 }
 
-/// Names the volumes that do not belong together, and what to do.
+/// Builds the message for volumes from different ensembles: each claim's origin, and how to resolve the conflict.
 fn disagreement(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let said = |volume: &ServerVolume| match &volume.origin.ensemble_id {
         Some(id) => format!("{} is from ensemble {id}", volume.claim),
@@ -146,7 +149,7 @@ fn disagreement(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     )
 }
 
-/// A claim that does not say whose data is on its volume.
+/// A volume claim whose ensemble id or membership annotation is missing or outdated, with the values to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Due {
     claim: String,
@@ -154,8 +157,10 @@ pub(super) struct Due {
     origin: Origin,
 }
 
-/// What is to be noted, and where: at the volumes of servers that are members or answered, for these have the id on
-/// their disks or nothing; and wherever it was noted before.
+/// Returns the volume claims whose origin annotations need updating.
+///
+/// A claim qualifies if it already carries this ensemble's id, or if its server is a member or has responded: that
+/// server's disk holds either this id or nothing.
 pub(super) fn due(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -190,11 +195,12 @@ pub(super) fn due(
         .collect()
 }
 
-/// Notes it, over the version of the claim that was seen; what the API server refuses is returned.
+/// Writes the origin annotations to a volume claim, with its observed `resourceVersion` as a precondition. Returns the
+/// `Refusal` if the patch is rejected.
 ///
 /// # Errors
 ///
-/// When the API server does not answer, or the claim has changed.
+/// Fails if the API server is unavailable or the claim has changed.
 pub(super) async fn note(
     client: &Client,
     namespace: &str,
@@ -219,11 +225,12 @@ pub(super) async fn note(
     merge_patch(&api, claim, patch, "annotate the claim of a volume").await
 }
 
-/// Adds the labels and annotations of the spec to a claim. The claim template of a StatefulSet is immutable.
+/// Patches the spec's labels and annotations onto an existing claim, because a StatefulSet's claim template is
+/// immutable.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if the API server is unavailable.
 pub(super) async fn add_metadata(
     client: &Client,
     namespace: &str,

@@ -1,7 +1,8 @@
 //! Makes the StatefulSet controller retry a pod that it failed to create.
 //!
-//! That controller doubles its backoff with each failure, up to 1,000 s, and watches neither claims nor quotas. So a
-//! pod can stay away for minutes after the cause has gone. Any change of the StatefulSet makes it retry at once.
+//! The controller doubles its backoff with each failure, up to 1,000 s, and watches neither claims nor quotas. A pod
+//! can therefore stay missing for minutes after the cause is fixed. Any change to the StatefulSet triggers an immediate
+//! retry.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::jiff::Timestamp;
@@ -12,18 +13,20 @@ use super::error::ReconcileError;
 use super::merge_patch::merge_patch;
 use super::refusals::Refusal;
 
-/// The time of the last retry, in Unix seconds. It is not in the pod template, so it restarts nothing.
+/// StatefulSet annotation with the time of the last forced retry, in Unix seconds. It is outside the pod template, so
+/// it restarts no pods.
 const RETRIED_ANNOTATION: &str = "quorate.dev/retried-at";
 
-/// Time between two retries, s. The change wakes the operator too, which must not change it again at once.
+/// Seconds between forced retries. The annotation change also triggers a reconcile, which must not change it again at
+/// once.
 const INTERVAL_S: i64 = 10;
 
-/// Changes the annotation of the StatefulSet, at most once in an interval. Nothing is decided by it, so it is written
-/// over any version.
+/// Updates the StatefulSet's retry annotation, whose value changes at most once per `INTERVAL_S`. No decision depends
+/// on it, so the patch has no `resourceVersion` precondition.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if the API server is unavailable.
 pub(super) async fn retry_pods(
     client: &Client,
     namespace: &str,

@@ -1,5 +1,4 @@
-//! Reports: from a plan and what was applied to the status of the object, written only when it
-//! differs from the one that is there.
+//! Builds the `ZkEnsemble` status from the plan and the observed state, and writes it only if it changed.
 
 mod news;
 
@@ -24,8 +23,8 @@ use super::validate::ValidatedEnsemble;
 use super::validate::tls::TlsSpec;
 use super::{backup, endpoints};
 
-/// Composes what must be on record before anything is done: how the ensemble began, and its members.
-/// Everything else is as it was.
+/// Returns the previous status updated with the decisions that must be persisted before the plan is executed: ids,
+/// bootstrap state, membership, peer TLS phase, recovery and migration.
 pub fn latch(
     previous: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
@@ -44,7 +43,7 @@ pub fn latch(
     }
 }
 
-/// The blocks of ids, before there is a pod with one of them. The counts are as they were.
+/// Records each observer zone's block of server ids, before any pod uses them. The replica counts are left unchanged.
 fn observers_on_record(
     previous: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
@@ -55,7 +54,7 @@ fn observers_on_record(
     }
     let mut counts = before.unwrap_or_default();
     counts.selector = observer_selector(ensemble);
-    // A block that was given away is no longer that of its former zone.
+    // Drop a zone's entry if its block of server ids was reassigned to another zone.
     let groups = &ensemble.observers.groups;
     counts.zones.retain(|zone| {
         groups
@@ -74,7 +73,7 @@ fn observers_on_record(
     Some(counts)
 }
 
-/// The same with the counts of now.
+/// Updates the recorded observer zones with the desired, current and ready replica counts.
 fn count_observers(
     on_record: Option<&ObserverCounts>,
     ensemble: &ValidatedEnsemble,
@@ -101,8 +100,8 @@ fn count_observers(
     Some(counts)
 }
 
-/// Composes the status of an ensemble, with what a server said instead of doing what the plan asked of
-/// it.
+/// Builds the full status at the end of a reconcile. `step_failure` is the error of the plan's step, if any, and is
+/// appended to the `Progressing` message.
 pub fn report(
     latched: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
@@ -172,8 +171,8 @@ pub fn report(
     }
 }
 
-/// Composes the status of an ensemble that the operator leaves as it is, because the spec cannot
-/// be carried out or something is in the way. What was known about the servers stays.
+/// Builds the status of an ensemble that the operator cannot reconcile, e.g. because of an invalid spec. Only the
+/// conditions and `observedGeneration` change.
 pub fn refusal(
     object: &ZkEnsemble,
     reason: &'static str,
@@ -208,13 +207,11 @@ pub fn refusal(
     }
 }
 
-/// Writes the status over that of `object`, if it differs and the object is still the one that was
-/// read; returns the object as it is then, or `None` when nothing was written.
+/// Writes `status` if it differs from that of `object`. Returns the updated object, or `None` if nothing was written.
 ///
 /// # Errors
 ///
-/// When the API server refuses it, also because somebody changed the object meanwhile, or does not
-/// answer.
+/// Fails if the object changed after it was read, or the API server rejects the write or is unavailable.
 pub async fn write(
     client: &Client,
     object: &ZkEnsemble,
@@ -223,7 +220,8 @@ pub async fn write(
     status: &ZkEnsembleStatus,
 ) -> Result<Option<ZkEnsemble>, ReconcileError> {
     match patch(client, object, namespace, name, status).await {
-        // An older CRD has no such field. It needs none, because it allows no change of `tls.peer.mode`.
+        // An older CRD lacks `status.peerTls`. Retry without the field: such a CRD allows no change of `tls.peer.mode`,
+        // so it is not needed.
         Err(error) if error.is_of_older_crd() && status.peer_tls.is_some() => {
             let status = ZkEnsembleStatus {
                 peer_tls: None,
@@ -251,9 +249,9 @@ async fn patch(
         "kind": ZkEnsemble::kind(&()),
         "metadata": {
             "name": name,
-            // A namesake that was made in the meantime does not get this status.
+            // Precondition: do not write this status to a recreated object of the same name.
             "uid": object.metadata.uid,
-            // Nor does one that another operator has written on.
+            // Precondition: do not overwrite a concurrent change, e.g. by another operator.
             "resourceVersion": object.metadata.resource_version,
         },
         "status": status,
@@ -266,7 +264,7 @@ async fn patch(
     Ok(Some(written))
 }
 
-/// Whether a server of the ensemble that is being migrated has the vote of this id.
+/// Whether, during a migration, the vote for server `id` is still held by the old server.
 fn is_old_vote(plan: &Plan, id: u8) -> bool {
     let migration = plan.migration.as_ref().filter(|_| !plan.formation.complete);
     migration.is_some_and(|migration| !migration.moved.contains(&id))
@@ -301,7 +299,8 @@ fn member(
     }
 }
 
-/// Conditions with their times: a condition keeps its transition time until its status changes.
+/// Converts planned conditions to Kubernetes conditions. `lastTransitionTime` changes only when a condition's status
+/// does.
 fn conditions(
     previous: Option<&ZkEnsembleStatus>,
     planned: &[Condition],
@@ -316,7 +315,7 @@ fn conditions(
         let same = before
             .iter()
             .find(|old| old.type_ == condition.kind && old.status == condition.status.as_str());
-        // Stores name each request in their errors, which is no news.
+        // Keep the old backup error message if only the object store's request id differs.
         let said = same.filter(|old| {
             condition.kind == condition_type::BACKUP_HEALTHY
                 && backup::says_the_same(&old.message, &condition.message)
@@ -334,7 +333,7 @@ fn conditions(
     planned.iter().map(with_time).collect()
 }
 
-/// What is being done, since it was first seen to be done.
+/// Returns the operation in progress, keeping its start time for as long as its kind is unchanged.
 fn operation(
     previous: Option<&ZkEnsembleStatus>,
     plan: &Plan,
@@ -348,12 +347,12 @@ fn operation(
     Some(operation)
 }
 
-/// Without the fraction, as the API server keeps it.
+/// Truncates to whole seconds, the precision that the API server stores.
 fn whole_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
 
-/// Counts of servers: 7 at most, so nothing is cut.
+/// Converts a server count to `i32`. Real counts are far too small to saturate.
 fn small(count: usize) -> i32 {
     i32::try_from(count).unwrap_or(i32::MAX)
 }

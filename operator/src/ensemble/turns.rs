@@ -1,6 +1,7 @@
-//! One ensemble at a time where nobody asked for restarts: an operator that brings another image of the server
-//! changes all ensembles that name none, and an image that does not work must stop at the first. What a person
-//! changes in a spec waits for nobody.
+//! Limits rollouts that no user requested to one ensemble at a time.
+//!
+//! An operator upgrade changes the server image of every ensemble without `spec.image`, and a broken image must not
+//! spread past the first. Rollouts caused by a spec change never wait.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,32 +11,33 @@ use k8s_openapi::jiff::Timestamp;
 use super::plan::{RestartReason, Step};
 use super::validate::ValidatedEnsemble;
 
-/// How long an ensemble has the turn after its last restart, s: one that comes to no rest, because its window has
-/// ended or a pod does not start, is reported elsewhere.
+/// Seconds after an ensemble's last pod restart at which its rollout permit expires. A rollout that stalls, on a closed
+/// update window or a failing pod, is reported separately and must not block other ensembles forever.
 const TURN_S: i64 = 900;
 
-/// What is known of ensembles, by namespace and name. It is lost when the operator ends: then all that is under way
-/// takes turns.
+/// Grants a single rollout permit across all ensembles. Held in memory only: after an operator restart, every rollout
+/// already in progress needs the permit.
 #[derive(Debug, Default)]
 pub struct Turns(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     wishes: BTreeMap<String, Wish>,
-    /// Whose turn it is, since its last restart.
+    /// The ensemble that holds the rollout permit, and the time of its last pod restart.
     turn: Option<(String, Timestamp)>,
 }
 
-/// What a person asked for last.
+/// The latest change that a user requested for an ensemble: its spec generation and restart annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Wish {
     generation: Option<i64>,
     restarted_at: Option<String>,
-    /// Whether it is not carried out yet, as far as is known.
+    /// Whether the user's change is still being rolled out, which exempts the ensemble from needing the permit.
     open: bool,
 }
 
-/// Whether somebody would notice: who takes no part may go at any time, and volumes grow by a spec.
+/// Whether `step` needs the rollout permit. Only template updates of working pods do; restarts of absent or unready
+/// pods, or for volume growth, restore or recovery, do not.
 fn takes_turns(step: &Step) -> bool {
     let Step::Restart { why, .. } = step else {
         return false;
@@ -59,12 +61,12 @@ fn key(namespace: &str, name: &str) -> String {
 
 impl Turns {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that is done under the lock leaves it half done.
+        // Ignore poisoning: no operation under this lock leaves the state half updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes what is asked for; `reported` is the generation that the last status was about, and `rests` whether
-    /// all of it is done.
+    /// Tracks whether a user's change to the ensemble is pending, and releases the ensemble's rollout permit once it
+    /// has converged. `reported` is the `observedGeneration` of the previous status.
     pub(super) fn sees(&self, ensemble: &ValidatedEnsemble, reported: Option<i64>, rests: bool) {
         let key = key(&ensemble.namespace, &ensemble.name);
         let mut state = self.lock();
@@ -87,7 +89,8 @@ impl Turns {
         }
     }
 
-    /// Takes the turn for a step, where it needs one; otherwise the ensemble that has it.
+    /// Acquires or extends the rollout permit if `step` needs it. Fails with the `namespace/name` of the ensemble that
+    /// holds it.
     pub(super) fn take(
         &self,
         ensemble: &ValidatedEnsemble,
@@ -109,13 +112,13 @@ impl Turns {
         Ok(())
     }
 
-    /// Leaves the turn to others: nothing was restarted.
+    /// Releases the ensemble's rollout permit when the restart did not happen after all.
     pub(super) fn give_back(&self, ensemble: &ValidatedEnsemble) {
         let key = key(&ensemble.namespace, &ensemble.name);
         self.lock().turn.take_if(|(who, _)| *who == key);
     }
 
-    /// Forgets an ensemble that is gone, or another operator's.
+    /// Drops the state and rollout permit of an ensemble that was deleted or is managed by another operator.
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         let key = key(namespace, name);
         let mut state = self.lock();
@@ -159,7 +162,7 @@ mod tests {
             turns.take(&b, &follower, now()),
             Err("default/a".to_owned())
         );
-        // Who takes no part waits for nobody, and neither does a person.
+        // Neither the restart of an absent server nor a user's spec change needs the rollout permit.
         let absent = restart(RestartReason::OutdatedAndAbsent);
         assert_eq!(turns.take(&b, &absent, now()), Ok(()));
         c.generation = Some(2);

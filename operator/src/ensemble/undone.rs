@@ -1,22 +1,21 @@
-//! What others change in the objects of an ensemble, by hand or by another program, and is undone: who did it, as
-//! far as the API server knows, and which fields.
+//! Detects drift that an apply reverted: which fields of an ensemble's objects another writer changed or removed and,
+//! if the API server knows, which field manager did it.
 
 use kube::core::Status;
 use serde_json::Value;
 
-/// A change by somebody else that was undone.
+/// Another writer's change to a managed object, which the operator reverted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undone {
-    /// Kind of the object.
+    /// Kubernetes kind of the changed object.
     pub kind: String,
-    /// Its name.
+    /// Name of the changed object.
     pub name: String,
-    /// The fields, and what is known of the change of each.
+    /// Each reverted field's path, with a description of the change.
     pub fields: Vec<(String, String)>,
 }
 
-/// The fields that somebody else has written since, as the API server names them where an apply would take them
-/// back.
+/// Extracts the field manager conflicts from a server-side apply error, as pairs of field path and message.
 pub(super) fn contested(status: &Status) -> Vec<(String, String)> {
     let causes = status.details.iter().flat_map(|details| &details.causes);
     causes
@@ -25,8 +24,8 @@ pub(super) fn contested(status: &Status) -> Vec<(String, String)> {
         .collect()
 }
 
-/// The fields that were wanted and not there, and are there by now. An API server that does not know a field drops
-/// it: that is nobody's change.
+/// Returns the desired fields that were missing before the apply (`found`) and present after it (`written`). A field
+/// that is still missing was dropped by the API server as unknown, not removed by another writer.
 pub(super) fn removed(wanted: &Value, found: &Value, written: &Value) -> Vec<(String, String)> {
     let lacks = |object: &Value| {
         let mut missing = Vec::new();
@@ -40,7 +39,7 @@ pub(super) fn removed(wanted: &Value, found: &Value, written: &Value) -> Vec<(St
     fields.into_iter().map(reported).collect()
 }
 
-/// Collects what one has and the other has not. Other values are none of it.
+/// Collects the paths that exist in `wanted` but not in `found`. Differing values are ignored.
 fn compare(wanted: &Value, found: &Value, path: &str, missing: &mut Vec<String>) {
     match (wanted, found) {
         (Value::Object(wanted), Value::Object(found)) => {
@@ -64,7 +63,7 @@ fn compare(wanted: &Value, found: &Value, path: &str, missing: &mut Vec<String>)
     }
 }
 
-/// Whether the API server may leave out a value.
+/// Whether `value` is a zero value, which the API server may omit from an object.
 fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,

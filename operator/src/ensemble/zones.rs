@@ -1,4 +1,4 @@
-//! Where the servers of an ensemble are: their page shows it. Pure.
+//! Determines each server's availability zone, for display on the servers' admin page. Does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use super::build::Zones;
 use super::observe::Observed;
 use super::validate::ValidatedEnsemble;
 
-/// The zones of all servers. A voter without a node has the one that is on record: who looks at the page
-/// because it is away wants to know where, and what is written does not change with each restart.
+/// Returns the zone of every server. A voter without a node keeps the zone recorded in the status, so that the admin
+/// page shows where it was and the config does not change with each restart.
 pub fn zones_of(
     ensemble: &ValidatedEnsemble,
     status: &ZkEnsembleStatus,
@@ -36,7 +36,7 @@ mod tests {
     use crate::ensemble::status::report;
     use crate::fixtures::{healthy, now, valid_with_observers};
 
-    /// The status after one look, and what servers are given in the next.
+    /// Simulates one reconcile. Returns the new status and the "id zone" pairs given to the servers.
     fn reported(
         ensemble: &ValidatedEnsemble,
         status: &ZkEnsembleStatus,
@@ -63,7 +63,7 @@ mod tests {
         let waiting = away.voter_mut(3);
         (waiting.node, waiting.zone) = (None, None);
         away.observers.clear();
-        // Twice: the record of it is kept, too.
+        // Reconcile twice, to check that the zones of absent servers also survive in the status.
         let (status, _) = reported(&ensemble, &status, &away);
         let (status, still) = reported(&ensemble, &status, &away);
         assert_eq!(still, all);

@@ -1,4 +1,4 @@
-//! The failpoints around each request to the API server.
+//! Tower middleware that places failpoints before and after each API server request.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,11 +10,12 @@ use tower::{BoxError, Layer, Service};
 use super::{Failpoints, When};
 use crate::calls::Target;
 
-/// Puts the failpoints around a client's service, outside of its retries.
+/// Tower layer that adds failpoints to the Kubernetes client. It wraps the retry layers, so injected errors are not
+/// retried.
 #[derive(Clone, Debug)]
 pub struct FailpointLayer(pub Failpoints);
 
-/// A service with failpoints around each request.
+/// Tower service with a failpoint before and after each request.
 #[derive(Clone, Debug)]
 pub struct FailpointService<S> {
     inner: S,
@@ -49,7 +50,7 @@ where
         let asked = format!("{} {}", request.method(), request.uri());
         let call = Target::of(&request).map_or(asked, |target| target.call());
         let failpoints = self.failpoints.clone();
-        // Nothing is sent before it is polled.
+        // The future is lazy: the request is not sent until after the `Before` failpoint.
         let answer = self.inner.call(request);
         Box::pin(async move {
             failpoints.hit(When::Before, &call).await?;

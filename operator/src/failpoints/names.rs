@@ -1,15 +1,14 @@
-//! The calls that leave the process, by name: `VERB-RESOURCE` of the Kubernetes API, and what is asked of
-//! servers.
+//! Names of the operator's outgoing calls: `VERB-RESOURCE` for the Kubernetes API, plus the requests to servers.
 
-/// Names of all calls. One that is missing here fails, so that no call can be forgotten.
+/// Names of all outgoing calls. With failpoints compiled in, an unlisted call fails, which keeps this list complete.
 pub const CALLS: [&str; 58] = [
-    // Of the process when it starts, and as long as it works.
+    // Calls for leader election and the operator's root key.
     "get-leases",
     "create-leases",
     "replace-leases",
     "get-secrets",
     "create-secrets",
-    // Of the caches that wake the reconciles.
+    // Calls by the watch caches that trigger reconciles.
     "list-zkensembles",
     "watch-zkensembles",
     "watch-statefulsets",
@@ -19,7 +18,7 @@ pub const CALLS: [&str; 58] = [
     "watch-poddisruptionbudgets",
     "watch-networkpolicies",
     "watch-pods",
-    // Of a reconcile.
+    // Calls made during a reconcile.
     "get-zkensembles",
     "list-statefulsets",
     "get-statefulsets",

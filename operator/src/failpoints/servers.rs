@@ -1,4 +1,4 @@
-//! The failpoints around what is asked of servers.
+//! Places failpoints before and after each request to a server.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -9,7 +9,7 @@ use crate::members::{
     Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
 };
 
-/// A way to the servers with failpoints around each question.
+/// Wraps a `Members` client with a failpoint before and after each request.
 #[derive(Clone, Debug)]
 pub struct FailpointMembers<M> {
     inner: M,
@@ -17,7 +17,7 @@ pub struct FailpointMembers<M> {
 }
 
 impl<M> FailpointMembers<M> {
-    /// Puts them around this one.
+    /// Wraps `inner` with the given failpoints.
     pub fn new(inner: M, failpoints: Failpoints) -> Self {
         Self { inner, failpoints }
     }

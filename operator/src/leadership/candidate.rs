@@ -1,63 +1,62 @@
-//! What to do about a Lease: take it, renew it, or wait (client-go's leader election, which other
-//! operators follow, too).
+//! Decides whether to acquire, renew or wait for a Lease, following client-go's leader election algorithm.
 //!
-//! Nobody's clock is compared with anybody else's: a holder is taken for gone when its record has not
-//! changed for as long as the Lease lasts, by the clock of whoever waits. A holder takes itself for
-//! gone earlier than that, counted from before its last renewal was sent.
+//! Clocks of different processes are never compared. A Lease expires when its record has not changed for the lease
+//! duration, measured on the waiting candidate's clock. The holder gives up earlier, measuring from just before it sent
+//! its last successful renewal.
 
 use std::time::Duration;
 
-/// How long a record stands for its holder.
+/// Time without a renewal after which another candidate may take over the Lease.
 pub(super) const LASTS: Duration = Duration::from_secs(15);
 
-/// How long after it sent its last successful renewal a holder works on.
+/// Time for which the Lease holder stays active after sending its last successful renewal.
 pub(super) const WORKS_FOR: Duration = Duration::from_secs(10);
 
-/// Interval of renewals, and of looks at a Lease that somebody else holds.
+/// Interval between Lease renewals, and between polls of a Lease held by another operator.
 pub(super) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What a Lease says.
+/// The fields of a Lease that leader election uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Who holds it; `None`: it was given back.
+    /// Identity of the Lease holder; `None` if the Lease was released.
     pub holder: Option<String>,
-    /// When its holder says that it renewed it: only ever compared for being another one.
+    /// The Lease's `renewTime`. Only compared for equality, never against a local clock.
     pub renewed: Option<String>,
-    /// How often it changed hands.
+    /// Number of times that the Lease has changed holders.
     pub transitions: i32,
-    /// How long it lasts, as its holder says.
+    /// The lease duration declared by the holder.
     pub lasts: Option<Duration>,
 }
 
-/// What to do now.
+/// The action that a candidate takes after reading the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
-    /// Write oneself into it, as the holder number `transitions`.
+    /// Acquire the Lease, which is absent, released or expired.
     Take {
-        /// For the record.
+        /// The value to write to `leaseTransitions`.
         transitions: i32,
     },
-    /// Renew it.
+    /// Renew the Lease, which this candidate already holds.
     Renew {
-        /// For the record.
+        /// The unchanged value to write to `leaseTransitions`.
         transitions: i32,
     },
-    /// Look again later.
+    /// Another candidate holds the Lease; poll again later.
     Wait,
 }
 
-/// One of those who want the Lease. Times are of any clock that only goes forward.
+/// The leader election state of one process. Times are durations on any monotonic clock.
 #[derive(Debug)]
 pub struct Candidate {
     me: String,
-    /// The record of another holder, and when it was seen first.
+    /// Another holder's Lease record, and when this candidate first saw that exact record.
     seen: Option<(Record, Duration)>,
-    /// When the last renewal that succeeded was sent.
+    /// Send time of the last successful Lease acquisition or renewal.
     renewed: Option<Duration>,
 }
 
 impl Candidate {
-    /// A candidate of this name, which no other process ever has.
+    /// Creates a candidate. The identity `me` must never be used by another process.
     pub fn new(me: String) -> Self {
         Self {
             me,
@@ -66,12 +65,12 @@ impl Candidate {
         }
     }
 
-    /// Its name.
+    /// Returns the identity that this candidate writes as the Lease holder.
     pub fn name(&self) -> &str {
         &self.me
     }
 
-    /// The Lease was read; `None`: there is none.
+    /// Decides what to do given the Lease record just read, which is `None` if the Lease does not exist.
     pub fn sees(&mut self, record: Option<Record>, now: Duration) -> Turn {
         let Some(record) = record else {
             self.seen = None;
@@ -109,13 +108,13 @@ impl Candidate {
         }
     }
 
-    /// A take or a renewal that was sent at `sent` succeeded.
+    /// Records that the Lease acquisition or renewal sent at `sent` succeeded.
     pub fn wrote(&mut self, sent: Duration) {
         self.renewed = Some(sent);
         self.seen = None;
     }
 
-    /// Whether nobody else can hold the Lease now.
+    /// Whether this candidate renewed the Lease recently enough that no other candidate can hold it at `now`.
     pub fn holds(&self, now: Duration) -> bool {
         self.renewed
             .is_some_and(|sent| now.saturating_sub(sent) < WORKS_FOR)
@@ -149,7 +148,7 @@ mod tests {
         );
         assert_eq!(a.sees(Some(record("b", 1, 4)), s(0)), Turn::Wait);
         assert_eq!(a.sees(Some(record("b", 1, 4)), s(14)), Turn::Wait);
-        // It moved: its time begins anew.
+        // The holder renewed the Lease, so the expiry timer restarts.
         assert_eq!(a.sees(Some(record("b", 2, 4)), s(15)), Turn::Wait);
         assert_eq!(a.sees(Some(record("b", 2, 4)), s(29)), Turn::Wait);
         assert_eq!(
@@ -172,15 +171,15 @@ mod tests {
         assert!(!a.holds(s(109)));
     }
 
-    /// A Lease in a cluster whose writes carry the version that was read.
+    /// A simulated API server that stores one Lease with optimistic concurrency control.
     #[derive(Default)]
     struct Server {
         record: Option<Record>,
         version: u64,
     }
 
-    /// Candidates with slow, lost and late calls: never two that take themselves for the holder, and
-    /// always one again when the faults stop.
+    /// Random test with delayed writes, lost responses and process pauses: at most one candidate holds the Lease at any
+    /// time, and one holds it after the faults stop.
     #[test]
     fn no_two_hold_it_whatever_calls_take() {
         for seed in 1..=300_u64 {
@@ -193,7 +192,8 @@ mod tests {
             };
             let mut server = Server::default();
             let mut all: Vec<Candidate> = (0..3).map(|n| Candidate::new(format!("{n}"))).collect();
-            // When each looks next; what it sent: arrival, sending, version, record; when it hears.
+            // Per candidate: the time of its next poll, and its write in flight as (arrival time, send time, version
+            // read, record).
             let mut due = [0_u64; 3];
             let mut sent: [Option<(u64, u64, u64, Record)>; 3] = [None, None, None];
             let mut changes = 0;
@@ -209,7 +209,7 @@ mod tests {
                         if server.version == version {
                             server.version += 1;
                             server.record = Some(record);
-                            // The answer may be lost.
+                            // Drop one in ten responses while faults are active.
                             if calm || draw(10) > 0 {
                                 all[n].wrote(Duration::from_millis(sending));
                             }
@@ -221,7 +221,7 @@ mod tests {
                     }
                     due[n] = ms + 2_000;
                     if !calm && draw(12) == 0 {
-                        // It stands still for a while.
+                        // Simulate a process pause of up to 40 s.
                         due[n] = ms + draw(40_000);
                         continue;
                     }

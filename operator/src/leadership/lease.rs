@@ -1,4 +1,4 @@
-//! The Lease object: read, written, given back.
+//! Acquires, renews and releases the operators' Lease through the Kubernetes API.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use tokio::time::{sleep, timeout};
 use super::candidate::{Candidate, LASTS, RENEW_INTERVAL, Record, Turn, WORKS_FOR};
 use crate::ensemble::error::{Called, ReconcileError};
 
-/// Longest wait for one call: several fit into the time that a holder works on without an answer.
+/// Timeout of one attempt to acquire or renew the Lease, short enough for a retry within `RENEW_DEADLINE`.
 const CALL_MAX: Duration = Duration::from_secs(3);
 
-/// The part of this process in the choice of the one that works.
+/// This process's handle on the operators' leader election.
 pub struct Leadership {
     api: Api<Lease>,
     namespace: String,
@@ -26,13 +26,14 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Wants the Lease `name` in `namespace`, under a name that no other process ever has.
+    /// Creates a candidate for the Lease `name` in `namespace`. The identity `me` must never be used by another
+    /// process.
     pub fn new(client: Client, namespace: &str, name: &str, me: String) -> Self {
         let started = Instant::now();
         Self::with_clock(client, namespace, name, me, move || started.elapsed())
     }
 
-    /// The same with another clock, which tells the time that has passed since some moment.
+    /// Like [`Self::new`], but with a custom monotonic clock that returns the time elapsed since a fixed point.
     pub fn with_clock(
         client: Client,
         namespace: &str,
@@ -49,13 +50,13 @@ impl Leadership {
         }
     }
 
-    /// The Lease with its namespace: what tells these operators from others on the cluster.
+    /// Returns the Lease's `namespace/name`, which identifies this operator installation in the cluster.
     pub fn lease(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }
 
     fn candidate(&self) -> MutexGuard<'_, Candidate> {
-        // Nothing that is done under the lock leaves it half done.
+        // Ignore poisoning: no operation under this lock leaves the candidate half updated.
         self.candidate
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -65,7 +66,7 @@ impl Leadership {
         (self.clock)()
     }
 
-    /// Whether nobody else can be at work now.
+    /// Whether this process holds the Lease, judged by its last renewal and without an API call.
     pub fn holds(&self) -> bool {
         self.candidate().holds(self.now())
     }
@@ -87,7 +88,7 @@ impl Leadership {
         }
     }
 
-    /// Renews the Lease until it is lost.
+    /// Keeps renewing the Lease, and returns only when it is lost.
     pub async fn lost(&self) {
         while self.holds() {
             sleep(RENEW_INTERVAL).await;
@@ -96,7 +97,7 @@ impl Leadership {
         tracing::error!(lease = %self.name, "lost the Lease; stopping");
     }
 
-    /// One look at the Lease, and what follows from it.
+    /// Makes one attempt to acquire or renew the Lease, with a timeout. Failures are only logged.
     async fn try_once(&self) {
         match timeout(CALL_MAX, self.turn()).await {
             Ok(Ok(())) => {}
@@ -130,8 +131,8 @@ impl Leadership {
         Ok(())
     }
 
-    /// The Lease with a new record; the version that was read makes the write fail if anybody else
-    /// wrote since.
+    /// Builds the Lease object to write. It keeps the `resourceVersion` of `found`, so the write fails after a
+    /// concurrent update.
     fn record(
         &self,
         found: Option<Lease>,
@@ -171,11 +172,11 @@ impl Leadership {
         Ok(())
     }
 
-    /// Reads the Lease again: right before something that two must not do.
+    /// Rereads the Lease to confirm that this process still holds it. Call this right before an action that two
+    /// operators must not both take.
     ///
     /// # Errors
-    /// [`ReconcileError::NotLeading`] when this process does not hold it any more, or as the API
-    /// server's.
+    /// Fails with [`ReconcileError::NotLeading`] if the Lease is lost, or with an API error if it cannot be read.
     pub async fn confirm(&self) -> Result<(), ReconcileError> {
         let found = self
             .api
@@ -191,7 +192,7 @@ impl Leadership {
         }
     }
 
-    /// Gives the Lease back, so that the next one need not wait until it has run out.
+    /// Releases the Lease, so that the next operator need not wait for it to expire.
     pub async fn give_back(&self) {
         if !self.holds() {
             return;
@@ -217,7 +218,7 @@ impl Leadership {
     }
 }
 
-/// What a Lease says.
+/// Extracts the leader election fields from a Lease object.
 pub(super) fn read(lease: &Lease) -> Record {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|s| s.holder_identity.clone());

@@ -1,7 +1,6 @@
-//! Whether some operator works, seen from outside: its Lease is renewed.
+//! Checks from outside whether an operator is active, by watching its Lease being renewed.
 //!
-//! As with candidates, no clock is compared with another: the same holder has to be seen with two
-//! renewals.
+//! As in leader election, no clocks are compared: the same holder must be seen with two different renewal times.
 
 use std::time::Duration;
 
@@ -13,42 +12,42 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::candidate::{RENEW_INTERVAL, Record};
 use super::lease::read;
 
-/// Why no operator was seen to work.
+/// A failure to confirm that an operator is active.
 #[derive(Debug, thiserror::Error)]
 pub enum NotSeen {
-    /// The API server refused, or was not reached.
+    /// The API server was unreachable or rejected the request.
     #[error("cannot read the Lease {lease}: {source}")]
     Api {
-        /// Name of the Lease.
+        /// Name of the operators' Lease.
         lease: String,
-        /// The answer.
+        /// The error returned by the Kubernetes client.
         #[source]
         source: Box<kube::Error>,
     },
-    /// Nobody renewed it in time.
+    /// No operator renewed the Lease before the timeout.
     #[error(
         "no operator renewed the Lease {lease} within {} s{}; see the log of the operators",
         within.as_secs(),
         holder.as_ref().map_or_else(String::new, |holder| format!(", which {holder} holds"))
     )]
     Late {
-        /// Name of the Lease.
+        /// Name of the operators' Lease.
         lease: String,
-        /// The time that it had.
+        /// The timeout that expired.
         within: Duration,
-        /// Who holds it.
+        /// The last observed Lease holder, if any.
         holder: Option<String>,
     },
 }
 
-/// What was seen of the Lease.
+/// Detects a Lease renewal by comparing consecutive reads.
 #[derive(Debug, Default)]
 struct Witness {
     last: Option<Record>,
 }
 
 impl Witness {
-    /// Takes one look, and returns who works if that is known by now.
+    /// Records one read of the Lease. Returns the holder if it has renewed since the previous read.
     fn sees(&mut self, record: Option<Record>) -> Option<String> {
         let last = std::mem::replace(&mut self.last, record)?;
         let now = self.last.as_ref()?;
@@ -61,11 +60,11 @@ impl Witness {
     }
 }
 
-/// Waits until an operator is seen to renew the Lease, and returns its name.
+/// Waits until an operator renews the Lease, and returns that operator's identity.
 ///
 /// # Errors
 ///
-/// See [`NotSeen`].
+/// Fails if the Lease cannot be read or is not renewed in time.
 pub async fn see_operator(
     client: Client,
     namespace: &str,

@@ -1,13 +1,12 @@
-//! What the operator shows to the servers, so that they do what it says.
+//! The credentials with which the operator authenticates to the servers.
 //!
-//! The operator keeps one random key, in a Secret of its own namespace. The password for an ensemble
-//! follows from the key and the identity of the ensemble, and the servers are given its digest only:
-//! no Secret of any other namespace is read or written.
+//! The operator keeps one random root key in a Secret in its own namespace. Each ensemble's password is an HMAC of the
+//! ensemble's uid under that key. Servers receive only the password's digest, so authentication needs no Secret in any
+//! other namespace.
 //!
-//! When the key is another one, each server knows the old password until it has taken the new digest, and
-//! from then on the new one only. The key before stays beside the new one, and whoever refuses one password
-//! is shown the other: so there is no step of a rotation to remember, and a server that takes digests at a
-//! start only is no special case.
+//! During a key rotation, each server accepts only the old password until it loads the new digest, and only the new
+//! password afterwards. The operator keeps the previous key and tries the other password when one is rejected. A
+//! rotation therefore needs no progress tracking, and also works for servers that load digests only at startup.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -16,13 +15,13 @@ use hyper::header::HeaderValue;
 use sha1::Sha1;
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
-/// The user that the servers know the operator as.
+/// User name with which the operator authenticates to the servers.
 const USER: &str = "quorate-operator";
 
-/// Length of the key, bytes.
+/// Length of the root key, in bytes.
 pub const KEY_LEN: usize = 32;
 
-/// The key that all passwords follow from, and the one before it.
+/// The key from which all ensemble passwords are derived, plus the previous key after a rotation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RootKey {
     key: [u8; KEY_LEN],
@@ -36,7 +35,7 @@ impl std::fmt::Debug for RootKey {
 }
 
 impl RootKey {
-    /// Takes random bytes for the key; `None` when there are not exactly [`KEY_LEN`] of them.
+    /// Creates a root key from random bytes; `None` unless there are exactly [`KEY_LEN`] of them.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Some(Self {
             key: bytes.try_into().ok()?,
@@ -44,7 +43,7 @@ impl RootKey {
         })
     }
 
-    /// The same, after this one.
+    /// Returns this key with `previous` kept as the fallback during a rotation.
     pub fn after(self, previous: &Self) -> Self {
         Self {
             previous: Some(previous.key),
@@ -52,12 +51,12 @@ impl RootKey {
         }
     }
 
-    /// The key itself, for its Secret.
+    /// Returns the raw bytes of the current key, for storing in its Secret.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.key
     }
 
-    /// The credential for one ensemble.
+    /// Derives the operator's credential for the ensemble with this uid.
     pub fn credential(&self, ensemble_uid: &str) -> Credential {
         let previous = self.previous.as_ref();
         Credential {
@@ -67,9 +66,9 @@ impl RootKey {
     }
 }
 
-/// The password for one ensemble.
+/// Derives an ensemble's password from the root key and the ensemble's uid with HMAC-SHA256.
 fn password(key: &[u8; KEY_LEN], ensemble_uid: &str) -> String {
-    // A key of any length will do, so that nothing can fail here.
+    // HMAC accepts keys of any length, so this cannot fail.
     let mac = Hmac::<Sha256>::new_from_slice(key).map(|mac| {
         mac.chain_update(b"quorate-operator password v1\0")
             .chain_update(ensemble_uid.as_bytes())
@@ -79,11 +78,11 @@ fn password(key: &[u8; KEY_LEN], ensemble_uid: &str) -> String {
     mac.map_or_else(|_| String::new(), |mac| URL_SAFE_NO_PAD.encode(mac))
 }
 
-/// What the operator shows to the servers of one ensemble.
+/// The passwords with which the operator authenticates to the servers of one ensemble.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credential {
     password: String,
-    /// What the servers know that have not taken the digest of the other one yet.
+    /// The password from the previous root key, for servers that have not loaded the new digest yet.
     previous: Option<String>,
 }
 
@@ -94,14 +93,14 @@ impl std::fmt::Debug for Credential {
 }
 
 impl Credential {
-    /// The value of `quorate.operatorDigest`, by which the servers know the password, with the
-    /// algorithm of `DigestAuthenticationProvider.digestAlg`, SHA-1 unless the ensemble chose another.
+    /// Returns the value of `quorate.operatorDigest`, against which servers verify the password. `algorithm` is the
+    /// ensemble's `DigestAuthenticationProvider.digestAlg`; the default is SHA-1.
     pub fn digest(&self, algorithm: Option<&str>) -> String {
         digest(&self.password, algorithm)
     }
 
-    /// The headers that prove it, to be tried one after the other while they are refused. A server that takes
-    /// the new digest in between refuses the first two.
+    /// Returns the `Authorization` headers to try in order: the current password and, after a rotation, the previous
+    /// one and the current one again. A server that loads the new digest between attempts rejects the first two.
     pub(super) fn headers(&self) -> Vec<HeaderValue> {
         let again = self.previous.as_ref().map(|_| &self.password);
         let passwords = [Some(&self.password), self.previous.as_ref(), again];
@@ -115,7 +114,7 @@ fn digest(password: &str, algorithm: Option<&str>) -> String {
         Some("SHA256" | "SHA-256") => Sha256::digest(shown).to_vec(),
         Some("SHA384" | "SHA-384") => Sha384::digest(shown).to_vec(),
         Some("SHA512" | "SHA-512") => Sha512::digest(shown).to_vec(),
-        // The server names whatever it does not know in its refusal to start.
+        // SHA-1 is the default. An unknown algorithm needs no error here: the server refuses to start and names it.
         Some(_) | None => Sha1::digest(shown).to_vec(),
     };
     format!("{USER}:{}", STANDARD.encode(hash))
@@ -130,7 +129,7 @@ fn header(password: &String) -> HeaderValue {
 
 #[cfg(test)]
 impl Credential {
-    /// Each password with its digest, the newest first.
+    /// Returns each password with its digest, newest first.
     pub(crate) fn known(&self) -> Vec<[String; 2]> {
         let passwords = std::iter::once(&self.password).chain(&self.previous);
         let known = passwords.map(|password| [password.clone(), digest(password, None)]);

@@ -1,5 +1,5 @@
-//! One HTTP exchange with a server: a connection, a request, an answer that is bounded in time and
-//! length. A status is asked for every few seconds, so no pool pays off.
+//! Sends one HTTP request to a server on a new connection, with a timeout and a response size limit. Servers are polled
+//! only every few seconds, so connections are not pooled.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use tokio::net::TcpStream;
 
 use super::Silence;
 
-/// Longest answer that is read; a real one is below 4 KiB.
+/// Maximum size of a response body; real responses are below 4 KiB.
 const ANSWER_LEN_MAX_BYTES: usize = 64 * 1024;
 
-/// What is asked.
+/// An HTTP request to a server or backup agent, with its timeout.
 pub(super) struct Question {
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) authorization: Option<HeaderValue>,
     pub(super) body: Bytes,
-    /// How long the answer may take.
+    /// Timeout of the whole exchange, including connecting.
     pub(super) within: Duration,
 }
 
@@ -38,7 +38,7 @@ impl Question {
     }
 }
 
-/// Asks, and returns the answer whatever its status is.
+/// Sends the request and returns the response's status and body, even for an error status.
 pub(super) async fn exchange(
     address: SocketAddr,
     question: Question,

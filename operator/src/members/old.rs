@@ -1,4 +1,5 @@
-//! What a server of an ensemble that is being migrated says to `srvr`, which every ZooKeeper answers.
+//! Queries the servers being migrated from with the four-letter word `srvr`, which every ZooKeeper answers, and their
+//! leader also with `conf`.
 
 use std::net::SocketAddr;
 
@@ -8,20 +9,20 @@ use tokio::time::timeout;
 
 use super::{STATUS_WITHIN, Silence};
 
-/// Longest answer that is read, bytes.
+/// Maximum number of bytes read from a four-letter word response.
 const ANSWER_LEN_MAX: u64 = 4096;
 
-/// Longest version or mode, characters.
+/// Maximum number of characters kept of the version or mode in a `srvr` response.
 const WORD_LEN_MAX: usize = 32;
 
-/// What an old server says about itself.
+/// Status of a server being migrated from, parsed from its four-letter word responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OldReport {
-    /// `leader`, `follower` and so on; `None` while it does not serve.
+    /// The `Mode` in the `srvr` response, e.g. `leader`; `None` while the server is not serving.
     pub mode: Option<String>,
-    /// Its release; `None` while it does not serve.
+    /// The ZooKeeper version, e.g. `3.6.4`; `None` while the server is not serving.
     pub version: Option<String>,
-    /// The leader's answer to `conf`, which may be a refusal.
+    /// The raw response to `conf`, which may say that the command is not allowed. Requested only from the leader.
     pub conf: Option<String>,
 }
 
@@ -40,12 +41,12 @@ impl OldReport {
         }
     }
 
-    /// Whether it leads.
+    /// Whether the server is the leader.
     pub fn leads(&self) -> bool {
         self.mode.as_deref() == Some("leader")
     }
 
-    /// Whether it is a voter in sync with a leader.
+    /// Whether the server is the leader or a follower in sync with it.
     pub fn votes(&self) -> bool {
         self.leads() || self.mode.as_deref() == Some("follower")
     }
@@ -67,11 +68,13 @@ pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
 async fn command(address: SocketAddr, line: &[u8]) -> Result<String, Silence> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
-        // A port with and without TLS waits for five bytes before it tells them apart.
+        // Send the trailing newline too: a port that accepts both TLS and plaintext reads five bytes to tell them
+        // apart.
         stream.write_all(line).await?;
         let mut answer = Vec::new();
         match stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer).await {
-            // A server that has not read the fifth byte resets the connection behind its answer.
+            // A server that leaves the fifth byte unread resets the connection after responding, so fail only if
+            // nothing was received.
             Err(error) if answer.is_empty() => Err(error),
             _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
         }

@@ -1,4 +1,4 @@
-//! What a server says about itself: the fields of `GET /v1/status` that the operator decides by.
+//! The parts of a server's `GET /v1/status` response that the operator bases its decisions on.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,8 +9,7 @@ use serde::Deserialize;
 use serde::de::Error as _;
 use serde::de::value::{Error, StrDeserializer};
 
-/// Version of a membership: the zxid of the transaction that made it; 0 for the one that an
-/// ensemble began with.
+/// Version of a dynamic config: the zxid of the reconfiguration that created it, or 0 for the initial config.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigVersion(pub u64);
 
@@ -21,45 +20,45 @@ impl fmt::Display for ConfigVersion {
 }
 
 impl ConfigVersion {
-    /// Reads it as the servers and the status write it: hexadecimal, without a prefix.
+    /// Parses the hexadecimal form, without a `0x` prefix, that servers and the status use.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(Self)
     }
 }
 
-/// What a server says about itself.
+/// A server's self-reported status, parsed from `GET /v1/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "StatusPage<u8>")]
 pub struct MemberReport {
-    /// Its own id.
+    /// The id under which the server currently runs.
     pub server_id: u8,
-    /// A random text that each process of it has for itself.
+    /// Random id of the server process; changes on every restart.
     pub instance_id: String,
-    /// What it does.
+    /// The server's current role in the ensemble.
     pub role: ReportedRole,
-    /// Whether it serves clients.
+    /// Whether the server is serving clients.
     pub serving: bool,
-    /// The server that it takes for the leader.
+    /// Id of the leader, as far as this server knows.
     pub leader: Option<u8>,
-    /// Its current epoch; 0 before the first election.
+    /// The server's current epoch; 0 before the first election.
     pub epoch: u32,
-    /// Whether it has all that it ever acknowledged.
+    /// Whether the server still has every transaction that it acknowledged.
     pub history: History,
-    /// The last transaction in its log, `0x` and hexadecimal digits.
+    /// Zxid of the last logged transaction, in hexadecimal with a `0x` prefix.
     pub zxid_logged: String,
-    /// The last transaction in the data that was restored for it and that it has not taken yet.
+    /// Last zxid of a restored backup that the server has not adopted as its data yet.
     pub restored: Option<String>,
-    /// The migration that it takes part in.
+    /// The server's migration state, if it is a new server in a live migration.
     pub migration: Option<ReportedMigration>,
-    /// The members, as it knows them.
+    /// The ensemble's membership as this server knows it.
     pub config: ReportedConfig,
-    /// Which settings are in force; `None`: it takes none while it runs.
+    /// State of the server's reloadable settings; `None` if it does not reload settings at runtime.
     pub settings: Option<SettingsPage>,
-    /// The learners as the leader sees them; empty elsewhere.
+    /// The state of each learner if this server is the leader; otherwise empty.
     pub learners: Vec<Learner>,
-    /// A recent failure of TLS or SASL with another server.
+    /// A recent TLS or SASL failure on a connection to another server.
     pub peer_failure: Option<String>,
-    /// An id under which it has recently refused a second server.
+    /// A server id for which this server recently rejected a second running server.
     pub duplicate_id: Option<i64>,
 }
 
@@ -97,66 +96,66 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
 }
 
 impl MemberReport {
-    /// The id that follows from its pod.
+    /// Returns the server id that belongs to the server's pod. During a migration, `server_id` may differ from it.
     pub fn own_id(&self) -> u8 {
         let migration = self.migration.as_ref();
         migration.map_or(self.server_id, |migration| migration.server_id)
     }
 
-    /// Whether there is nothing in it that could be lost: no transaction, and no promise.
+    /// Whether the server has no state to lose: its epoch is 0 and it has logged no transaction.
     pub fn is_blank(&self) -> bool {
         let zxid = self.zxid_logged.trim_start_matches("0x");
         self.epoch == 0 && !zxid.is_empty() && zxid.bytes().all(|b| b == b'0')
     }
 }
 
-/// A new server in a migration.
+/// The migration state that a new server reports during a live migration.
 pub type ReportedMigration = MigrationPage<u8>;
 
-/// The members as a server knows them.
+/// The dynamic config as one server reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReportedConfig {
-    /// Version of the config in force.
+    /// Version of the active config.
     pub version: ConfigVersion,
-    /// Ids of the voters.
+    /// Server ids of the voters in the active config.
     pub voters: BTreeSet<u8>,
-    /// Whether another config is proposed and not in force yet.
+    /// Whether a reconfiguration is proposed but not yet committed.
     pub proposed: bool,
-    /// Ids of the voters in that one.
+    /// Server ids of the voters in the proposed config.
     pub proposed_voters: BTreeSet<u8>,
-    /// The lines of the config in force, one for each server.
+    /// The `server.N=...` lines of the active config.
     pub members: Vec<String>,
 }
 
-/// Whether a server has all that it ever acknowledged.
+/// A server's history state: whether it still has every transaction that it acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum History {
-    /// It has.
+    /// The server has every transaction that it acknowledged.
     #[default]
     Whole,
-    /// Its volume is empty and nobody said that it should be; it has no vote.
+    /// The server's volume is empty without a bootstrap to explain it, so the server may not vote.
     Lost,
-    /// Its files are damaged; it has no vote.
+    /// The server's data files are damaged, so the server may not vote.
     Damaged,
 }
 
-/// One learner as its leader sees it.
+/// The leader's view of one follower or observer.
 pub type Learner = LearnerPage<u8>;
 
-/// The role as the server names it.
+/// The role that a server reports in its status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReportedRole {
-    /// Looks for a leader.
+    /// The server is in leader election.
     Looking,
-    /// Leads.
+    /// The server leads the ensemble.
     Leader,
-    /// Follows.
+    /// The server follows a leader and votes.
     Follower,
-    /// Follows without a vote.
+    /// The server follows a leader without a vote.
     Observer,
-    /// Runs alone.
+    /// The server runs in standalone mode, without replication.
     Standalone,
 }
 
@@ -177,7 +176,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// The status of server 2, which leads.
+    /// A status page in which server 2 reports itself as the leader.
     pub(in crate::members) fn leader_page() -> StatusPage<u8> {
         StatusPage {
             server_id: 2,

@@ -1,5 +1,5 @@
-//! The ensembles, as their statuses say that they are: gauges that are made anew from the last status of
-//! each, so that nothing stays behind of what is no longer so.
+//! Prometheus collector for the per-ensemble `zke_*` metrics. Gauges are rebuilt on every scrape from each ensemble's
+//! latest status, so no stale series remain.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,16 +14,16 @@ use crate::ensemble::certificates::{Certificate, Seen};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Bounds of how long an operation takes, s: from the restart of one server to that of an ensemble whose
-/// volumes are being filled.
+/// Histogram buckets for operation durations, in seconds: from one server's restart to a rollout that has to refill
+/// volumes.
 const OPERATION_BUCKETS_S: [f64; 12] = [
     5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1200.0, 1800.0, 3600.0, 7200.0, 21600.0,
 ];
 
-/// Labels that every series of an ensemble has first.
+/// The leading labels of every per-ensemble series.
 const WHOSE: [&str; 2] = ["namespace", "ensemble"];
 
-/// One family of gauges.
+/// The per-ensemble gauge families, one for each `zke_*` metric name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Family {
     Condition,
@@ -96,7 +96,7 @@ impl Family {
         }
     }
 
-    /// The labels after those of the ensemble.
+    /// Returns the family's label names that follow `namespace` and `ensemble`.
     fn labels(self) -> &'static [&'static str] {
         match self {
             Self::Condition => &["type", "status", "reason"],
@@ -114,19 +114,19 @@ impl Family {
     }
 }
 
-/// What is known of an ensemble beside its status.
+/// Inputs to an ensemble's metrics that are not part of its status.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct View<'a> {
-    /// Whether a step is taken now, so that nothing is awaited.
+    /// Whether this reconcile attempted a step, in which case `zke_waiting` is not exported.
     pub(crate) steps: bool,
-    /// What was found; `None` where nobody looked, because the spec cannot be carried out.
+    /// The validated spec and observed state; `None` if the reconcile was blocked, e.g. by an invalid spec.
     pub(crate) found: Option<(&'a ValidatedEnsemble, &'a Observed)>,
 }
 
-/// The series of one ensemble.
+/// The gauge samples of one ensemble, as (family, label values, value).
 type Picture = Vec<(Family, Vec<String>, f64)>;
 
-/// All ensembles, by namespace and name.
+/// Collects the metrics of all ensembles, keyed by namespace and name.
 #[derive(Clone, Debug)]
 pub(super) struct Ensembles {
     pictures: Arc<Mutex<BTreeMap<[String; 2], Picture>>>,
@@ -136,11 +136,11 @@ pub(super) struct Ensembles {
 }
 
 impl Ensembles {
-    /// Without any.
+    /// Creates a collector with no ensembles.
     ///
     /// # Errors
     ///
-    /// When a family is not well made, which would be a defect of this file.
+    /// Fails if a metric name or label is invalid, which would be a bug in this file.
     pub(super) fn new() -> Result<Self, prometheus::Error> {
         let gauge = |family: Family| {
             let labels = [&WHOSE[..], family.labels()].concat();
@@ -166,22 +166,23 @@ impl Ensembles {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<[String; 2], Picture>> {
-        // A map of pictures is whole after any panic.
+        // Ignore poisoning: a panic cannot leave the map of samples inconsistent.
         self.pictures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn looks_at(&self) -> MutexGuard<'_, BTreeMap<[String; 2], Timestamp>> {
-        // A map of times is whole after any panic.
+        // Ignore poisoning: a panic cannot leave the map of timestamps inconsistent.
         self.looks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A look begins. The first one counts from its beginning on, for it may be one that never ends.
+    /// Initializes the ensemble's last-reconcile time when its first reconcile starts, so that the metric ages even if
+    /// no reconcile ever succeeds.
     pub(super) fn looks(&self, namespace: &str, name: &str, now: Timestamp) {
         let key = [namespace.to_owned(), name.to_owned()];
         self.looks_at().entry(key).or_insert(now);
     }
 
-    /// A look has ended, unless the ensemble was forgotten meanwhile.
+    /// Updates the ensemble's last-reconcile time, unless its metrics were removed in the meantime.
     pub(super) fn looked(&self, namespace: &str, name: &str, now: Timestamp) {
         let key = [namespace.to_owned(), name.to_owned()];
         if let Some(last) = self.looks_at().get_mut(&key) {
@@ -189,7 +190,7 @@ impl Ensembles {
         }
     }
 
-    /// Shows an ensemble so from now on.
+    /// Replaces the ensemble's gauge samples with those derived from `status` and `view`.
     pub(super) fn show(
         &self,
         namespace: &str,
@@ -204,20 +205,20 @@ impl Ensembles {
             .insert([namespace.to_owned(), name.to_owned()], picture);
     }
 
-    /// An operation ended after so many seconds.
+    /// Records the duration of a finished operation.
     pub(super) fn ended(&self, namespace: &str, name: &str, operation: &'static str, seconds: f64) {
         self.durations
             .with_label_values(&[namespace, name, operation])
             .observe(seconds);
     }
 
-    /// Drops what there is of an ensemble.
+    /// Removes all series of one ensemble.
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         let key = [namespace.to_owned(), name.to_owned()];
         self.lock().remove(&key);
         self.looks_at().remove(&key);
         for operation in operation_type::ALL {
-            // There is nothing of operations that it never had.
+            // Removal fails for operation kinds that the ensemble never ran; ignore that error.
             drop(
                 self.durations
                     .remove_label_values(&[namespace, name, operation]),
@@ -225,7 +226,7 @@ impl Ensembles {
         }
     }
 
-    /// Drops what there is of all ensembles.
+    /// Removes the series of all ensembles.
     pub(super) fn forget_all(&self) {
         self.lock().clear();
         self.looks_at().clear();
@@ -240,7 +241,7 @@ impl Collector for Ensembles {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        // Held to the end: two scrapes fill the same gauges.
+        // Hold the lock until the end: concurrent scrapes reset and fill the same gauges.
         let pictures = self.lock();
         for gauge in self.gauges.values() {
             gauge.reset();
@@ -264,7 +265,7 @@ impl Collector for Ensembles {
             }
         }
         let gauges = self.gauges.values().flat_map(Collector::collect);
-        // A family without a series is no family.
+        // Omit families without any series, which the text encoder rejects.
         gauges
             .chain(self.durations.collect())
             .filter(|family| !family.get_metric().is_empty())
@@ -272,7 +273,7 @@ impl Collector for Ensembles {
     }
 }
 
-/// What a status says, as series.
+/// Converts an ensemble's status and observed state into gauge samples.
 fn picture(suspended: bool, status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
     let mut picture: Picture = Vec::new();
     let mut add = |family, labels: &[&str], value: f64| {
@@ -326,8 +327,8 @@ fn picture(suspended: bool, status: &ZkEnsembleStatus, view: &View<'_>) -> Pictu
     picture
 }
 
-/// How far the backup is. Before its first snapshot that counts from when it was wanted on, so that one that never
-/// works is late, too.
+/// Builds the backup gauge samples. Before the first snapshot, the archive time is the backup StatefulSet's creation
+/// time, so that a backup that never works also shows as late.
 fn backup(status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
     let Some(on_record) = &status.backup else {
         return Vec::new();
@@ -346,8 +347,7 @@ fn backup(status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
     .collect()
 }
 
-/// What Progressing says that is awaited: there is something to do and it goes on, or it went on for too
-/// long.
+/// Returns the reason of the `Progressing` condition if work is pending or has exceeded its deadline.
 fn awaited(status: &ZkEnsembleStatus) -> Option<&str> {
     let mut conditions = status.conditions.iter();
     let progressing = conditions.find(|c| c.type_ == condition_type::PROGRESSING)?;
@@ -356,7 +356,7 @@ fn awaited(status: &ZkEnsembleStatus) -> Option<&str> {
     waits.then_some(progressing.reason.as_str())
 }
 
-/// The certificate of the servers, where there is one.
+/// Returns the servers' TLS certificate, if there is a usable one.
 fn certificate(observed: &Observed) -> Option<&Certificate> {
     match &observed.certificates.as_ref()?.leaf {
         Seen::Usable(leaf) => Some(&leaf.certificate),
@@ -364,7 +364,7 @@ fn certificate(observed: &Observed) -> Option<&Certificate> {
     }
 }
 
-/// Seconds since 1970; exact for as long as anybody is going to ask.
+/// Converts to Unix seconds, which an `f64` represents exactly for any realistic date.
 #[expect(
     clippy::cast_precision_loss,
     reason = "seconds of our time fit exactly"

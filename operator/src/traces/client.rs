@@ -1,4 +1,4 @@
-//! The spans of requests to the API server.
+//! Creates a trace span for each API server request of a reconcile.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,10 +14,10 @@ use tower::{BoxError, Service};
 use super::{ReconcileTraces, end};
 use crate::calls::Target;
 
-/// The way of one reconcile to the API server: that of all, with a span around each request.
+/// Wraps the shared Kubernetes client for one reconcile, adding a span around each request.
 ///
-/// A client does what it is asked on a task of its own, which knows nothing of the task that asks. So each
-/// reconcile has one, which knows whose it is.
+/// kube's client runs requests on a separate task, which lacks the caller's trace context. Each reconcile therefore
+/// gets its own wrapper that carries the context.
 #[derive(Clone)]
 pub(super) struct TracedClient {
     pub(super) inner: Client,
@@ -31,7 +31,7 @@ impl Service<Request<Body>> for TracedClient {
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, BoxError>> + Send>>;
 
     fn poll_ready(&mut self, _: &mut Task<'_>) -> Poll<Result<(), BoxError>> {
-        // The inner client has a queue of its own.
+        // Always ready: the inner client buffers requests itself.
         Poll::Ready(Ok(()))
     }
 
@@ -50,7 +50,7 @@ impl Service<Request<Body>> for TracedClient {
                     let code = i64::from(status.as_u16());
                     let code = KeyValue::new("http.response.status_code", code);
                     span.span().set_attribute(code);
-                    // Whoever asked knows what it means that something is not there, or is there already.
+                    // Only 5xx marks the span as failed: the caller may well expect a 404 or 409.
                     end(&span, status.is_server_error().then_some(status.as_str()));
                 }
                 Err(error) => end(&span, Some(error.as_ref())),

@@ -1,4 +1,4 @@
-//! The spans of what is asked of servers.
+//! Creates a trace span for each request to a server.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +11,7 @@ use crate::members::{
     Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
 };
 
-/// A way to the servers with a span around each question.
+/// Wraps a `Members` client with a trace span around each request.
 #[derive(Clone, Debug)]
 pub struct TracedMembers<M> {
     inner: M,
@@ -19,7 +19,7 @@ pub struct TracedMembers<M> {
 }
 
 impl<M> TracedMembers<M> {
-    /// Puts them around this one.
+    /// Wraps `inner` so that its requests are recorded in `traces`.
     pub fn new(inner: M, traces: ReconcileTraces) -> Self {
         Self { inner, traces }
     }

@@ -1,8 +1,8 @@
-//! The selectors of the old client Services. Pure.
+//! Computes selector patches for the old client Services during a migration. Does no I/O.
 //!
-//! Such a Service selects the pods that have the majority of the votes, the old ones or the new ones. So Kubernetes
-//! keeps its endpoints, also while no operator runs. That matters: a Java client with a single address waits at the
-//! address of a pod that has gone until its session expires.
+//! Each Service selects whichever pods, old or new, hold the majority of the votes. Kubernetes therefore keeps its
+//! endpoints current even while no operator runs. This matters because a Java client with a single address waits on the
+//! address of a deleted pod until its session expires.
 
 use quorate_crd::{MIGRATE_TO_ANNOTATION, MigrationStatus};
 use serde_json::{Map, Value, json};
@@ -11,7 +11,7 @@ use crate::ensemble::build::voter_labels;
 use crate::ensemble::observe::{OLD_SELECTOR_ANNOTATION, Observed, Selector};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Whether the new servers have the majority of the votes, or are about to get it.
+/// Whether the new servers hold the majority of the votes, or are about to.
 pub(super) fn new_have_majority(ensemble: &ValidatedEnsemble, record: &MigrationStatus) -> bool {
     ensemble.formation.complete || record.moved.len() * 2 > ensemble.founders().voters.len()
 }
@@ -40,7 +40,7 @@ fn patch(selector: &Selector, ensemble: &ValidatedEnsemble, selects_new: bool) -
     }))
 }
 
-/// The merge patches that are due, each with the name of its Service.
+/// Returns the name and merge patch of each old Service whose selector must switch to the new pods or back.
 pub(in crate::ensemble) fn selector_patches<'a>(
     ensemble: &ValidatedEnsemble,
     observed: &'a Observed,

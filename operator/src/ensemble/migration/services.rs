@@ -1,8 +1,8 @@
-//! The Services of the old ensemble lead to the new servers, too. Pure.
+//! Builds EndpointSlices that route the old ensemble's Services to the new servers. Does no I/O.
 //!
-//! A client Service gets another selector where that is possible: see `selectors.rs`. Every other one gets an
-//! EndpointSlice of ours beside those of Kubernetes. A new server has the host name of the old pod in it, so clients
-//! and old servers that know pods by name find it.
+//! A client Service gets a new selector where possible (see `selectors.rs`). Every other Service gets an
+//! operator-managed EndpointSlice in addition to those of Kubernetes. The slice lists each new server under the host
+//! name of the old pod, so that clients and old servers that address pods by name still reach it.
 
 use std::net::IpAddr;
 
@@ -16,11 +16,11 @@ use crate::ensemble::validate::ValidatedEnsemble;
 
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
-/// The controller of Kubernetes leaves slices alone that name another one.
+/// Label that makes Kubernetes' EndpointSlice controller ignore the operator's slices.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "quorate.dev");
 
-/// The slices with the new servers whose old pods are gone. None is created before there is such a server. `refused`
-/// names the Services whose selector could not be changed.
+/// Builds an EndpointSlice for each old Service, listing the new servers whose old pods are gone. A slice is created
+/// only once it has an endpoint. `refused` names the Services whose selector patch was rejected.
 pub(in crate::ensemble) fn endpoint_slices(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -44,7 +44,8 @@ pub(in crate::ensemble) fn endpoint_slices(
             .voters
             .iter()
             .filter(|(id, _)| is_needed && has_moved(id));
-        // A server is unready without a leader, and old servers need its old name to elect one.
+        // Always mark the peer Service's endpoints ready: a new server is unready without a leader, but the old servers
+        // must resolve its name to elect one.
         let names_voters = service.name == record.peer_service && !ensemble.formation.complete;
         let is_always_ready = service.publishes_unready || names_voters;
         let endpoints = servers

@@ -1,22 +1,22 @@
-//! What happened to servers without the operator's doing, once for each time: what the status said before is not
-//! news.
+//! Detects server incidents that the operator did not cause, such as crashes and evictions. Each is reported once, when
+//! it first appears in the status.
 
 use quorate_crd::ZkEnsembleStatus;
 
 use crate::ensemble::observe::{Observed, ServerPod};
 
-/// Something that happened to a server.
+/// A server's crash, eviction or other disruption that the operator did not cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// Name of the pod.
+    /// Name of the affected pod.
     pub pod: String,
-    /// The reason as a constant.
+    /// Machine-readable Event reason, e.g. `Evicted`.
     pub reason: &'static str,
-    /// A sentence for people.
+    /// Human-readable Event note.
     pub text: String,
 }
 
-/// What the status says that the one before did not.
+/// Returns the incidents that the conditions of `status` mention and those of `before` did not.
 pub fn news(
     before: Option<&ZkEnsembleStatus>,
     status: &ZkEnsembleStatus,
@@ -35,7 +35,7 @@ pub fn news(
     happened.filter(is_new).map(|(_, news)| news).collect()
 }
 
-/// What happened to this one, and the words by which a status says it.
+/// Returns the server's current incident, if any, with the phrase that identifies it in a condition message.
 fn happened(server: &ServerPod) -> Option<(String, News)> {
     let pod = &server.pod;
     let (reason, words, text) = match (&server.departure, &server.trouble) {
@@ -61,7 +61,7 @@ mod tests {
     use crate::ensemble::status::report;
     use crate::fixtures::{healthy, now, valid};
 
-    /// The status after a look, and what is news in it.
+    /// Simulates one reconcile, and returns the resulting status and its new incidents.
     fn look(
         before: Option<&ZkEnsembleStatus>,
         observed: &Observed,
