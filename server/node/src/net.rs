@@ -1,4 +1,4 @@
-//! Sockets: the ports for clients and between servers, and what they share.
+//! Networking: the client port, the election and quorum ports, TLS, and the socket helpers that they share.
 
 pub mod client_port;
 pub mod connect;

@@ -1,4 +1,4 @@
-//! The port that clients use: sessions and four-letter words.
+//! The client port, which serves ZooKeeper sessions and four-letter words.
 
 mod admission;
 mod connection;

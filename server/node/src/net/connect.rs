@@ -1,7 +1,7 @@
-//! A TCP connection to another server, given up soon where nobody answers.
+//! Opens TCP connections to other servers, with a short connect timeout.
 //!
-//! A pod that went and came back has another address, and for some seconds its name still leads to the
-//! old one, where packets vanish. To look the name up again costs less than to wait there.
+//! A recreated pod has a new IP address, but for a few seconds its DNS name still resolves to the old address, where
+//! packets are dropped. Resolving the name again is faster than waiting for TCP to give up.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,13 +12,14 @@ use tokio::time::timeout;
 
 use crate::net::listen::between_servers;
 
-/// Bound of waiting for an address to answer: the time after which TCP itself would ask again.
+/// Default timeout for a TCP connect to one address. Equal to the time after which TCP first retransmits a SYN.
 pub const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Connects to `address`; the error says [`io::ErrorKind::TimedOut`] where nobody answers within `answer_max`.
+/// Connects to the server at `address`, and sets the socket options for peer connections.
 ///
 /// # Errors
-/// As the system says it.
+/// Fails with [`io::ErrorKind::TimedOut`] if the connection is not established within `attempt_timeout`, or with the
+/// operating system's error.
 pub async fn server(address: SocketAddr, answer_max: Duration) -> io::Result<TcpStream> {
     let stream = timeout(answer_max, TcpStream::connect(address))
         .await
@@ -27,7 +28,7 @@ pub async fn server(address: SocketAddr, answer_max: Duration) -> io::Result<Tcp
     Ok(stream)
 }
 
-/// Whether a failed connection says that nobody is there at all, rather than that somebody declined.
+/// Whether a connect error means that the host is unreachable or timed out, as opposed to refusing the connection.
 #[must_use]
 pub fn is_silence(error: &io::Error) -> bool {
     matches!(
@@ -44,9 +45,9 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// An address that nobody answers at, until somebody accepts: its queue is full.
+    /// Returns a listener whose accept queue is full, so that connection attempts hang until the test accepts one.
     ///
-    /// The second value holds the places in the queue.
+    /// The returned sockets are the connections that fill the queue.
     #[must_use]
     pub(crate) fn silent() -> (tokio::net::TcpListener, Vec<Socket>) {
         let listener = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
@@ -57,7 +58,7 @@ pub(crate) mod tests {
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
         let mut queued = Vec::new();
-        // A connection beyond the queue is not answered.
+        // Fill the accept queue: connect until an attempt times out.
         loop {
             let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
             if socket

@@ -1,9 +1,8 @@
-//! File descriptors: as many as the system allows, and some of them kept for what must not fail.
+//! Raises the file descriptor limit, and reserves descriptors for operations that must not fail.
 //!
-//! Without a descriptor there is no next file of the log and no snapshot, which ends the server. So a
-//! connection is refused while there are some left. A new descriptor gets the lowest number that is free:
-//! that of an accepted socket tells whether enough are left, whoever uses them, and nobody has to count. No
-//! socket keeps a number that is not for it.
+//! Failing to open a log segment or snapshot is fatal, so connections are refused before the descriptors run out. The
+//! kernel always assigns the lowest free descriptor number, so the number of an accepted socket shows whether enough
+//! are left, without any counting. A socket never keeps a number in a range that is reserved for others.
 //!
 //! ```text
 //! 0                                  3/4                 15/16    1
@@ -15,29 +14,29 @@ use std::os::fd::AsRawFd;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-/// With fewer than this it is worth a warning at the start.
+/// A file descriptor limit below this value causes a warning at startup.
 const FEW: u64 = 512;
 
-/// Ports that share what clients do not get: admin, metrics, election, quorum, observer master. Together they
-/// have places for five eighths of it.
+/// Each non-client port (admin, metrics, election, quorum, observer master) may use one eighth of the reserved file
+/// descriptors, so five eighths in total.
 const SHARES: u64 = 8;
 
-/// Whose connection wants one.
+/// The class of a connection, which determines how many file descriptors it must leave free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Whose {
-    /// A client's.
+    /// A connection to the client port.
     Client,
-    /// That of somebody at another port.
+    /// A connection to any port other than the client port.
     Other,
 }
 
-/// How many descriptors this process may have.
+/// The file descriptor limit of this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Descriptors {
     limit: u64,
 }
 
-/// Raises the limit as far as the system allows it.
+/// Raises the soft limit on open files to the hard limit, and warns if the result is low.
 pub fn raise() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
@@ -58,7 +57,7 @@ pub fn raise() {
 }
 
 impl Descriptors {
-    /// As the system says it at this moment.
+    /// Reads the process's current soft limit on open files.
     #[must_use]
     pub fn of_process() -> Self {
         let limit = getrlimit(Resource::Nofile).current;
@@ -67,13 +66,13 @@ impl Descriptors {
         }
     }
 
-    /// What clients do not get.
+    /// Returns the number of file descriptors that client connections may not use.
     fn kept(self) -> u64 {
         (self.limit / 4).clamp(128, 2048).min(self.limit / 2)
     }
 
-    /// Whether a connection that was accepted leaves enough: that of a client for everything else, another
-    /// one for log, snapshots and servers that are dialed.
+    /// Whether enough file descriptors remain after accepting `socket`. A client connection must leave the whole
+    /// reserve free. Other connections must leave a quarter of it, for the log, snapshots and outgoing connections.
     #[must_use]
     pub fn suffice(self, whose: Whose, socket: &impl AsRawFd) -> bool {
         let kept = match whose {
@@ -84,7 +83,7 @@ impl Descriptors {
         number < self.limit - kept
     }
 
-    /// Connections that one of the other ports may have.
+    /// Returns the number of connection slots for each non-client port.
     #[must_use]
     pub fn places(self) -> usize {
         usize::try_from(self.kept() / SHARES).unwrap_or(1).max(1)

@@ -1,9 +1,9 @@
-//! Who comes in at a port.
+//! Limits the number of connections on a port that have not identified themselves yet.
 //!
-//! Nobody knows who connects before it has said so. Until then, and at the admin port for as long as it is
-//! there, a connection takes one of a few places. Where all are taken, or file descriptors run low, the
-//! address that has most places loses the one that was silent for longest: whoever holds many connections
-//! takes them from itself, and a client, a probe or a server that speaks at once gets in.
+//! A new connection holds one of a fixed number of slots until it identifies itself; on the admin port, for its whole
+//! lifetime. When all slots are taken or file descriptors run low, the IP address with the most slots has its
+//! longest-idle connection evicted. A host that opens many connections therefore evicts its own, while clients, probes
+//! and servers that send their first message promptly still get in.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -20,16 +20,16 @@ use crate::net::listen::accept;
 use crate::observability::metrics::{ByKind, Limit};
 use crate::observability::repeated::Repeated;
 
-/// Clients that have not asked for a session: some 64 MiB. Those that come back all at once ask faster than
-/// they are let in.
+/// Maximum number of client connections that have not sent a connect request yet, about 64 MiB of memory. Even in a
+/// reconnect storm, clients send that request faster than new connections are accepted.
 const CLIENTS_MAX: usize = 4096;
 
-/// The door of one port, or of all those for clients.
+/// Limits the unidentified connections on one port, or on all client ports together, by evicting idle ones.
 #[derive(Debug)]
 pub struct Door {
-    /// What the log calls the port.
+    /// The port's name in log messages.
     pub name: &'static str,
-    /// For the log: who is not let in, and why.
+    /// Rate-limited logger for connections that the port refuses.
     pub refused: Repeated,
     limit: Limit,
     reached: Arc<ByKind<Limit>>,
@@ -42,7 +42,7 @@ pub struct Door {
     short: Repeated,
 }
 
-/// Who is in, by address and by numbers that count up.
+/// The connections that hold a slot, indexed by IP address and then by sequence number.
 #[derive(Debug, Default)]
 struct Guests {
     last: u64,
@@ -53,15 +53,15 @@ struct Guests {
 #[derive(Debug)]
 struct Guest {
     ip: IpAddr,
-    /// When something came from it or went to it last, ms since the door is there.
+    /// Time of the connection's last I/O, in milliseconds since the limiter was created.
     heard_ms: AtomicU64,
-    /// Its place is another's.
+    /// Notified when the connection is evicted.
     lost: Notify,
-    /// Its connection is closed.
+    /// Notified when the connection has closed.
     gone: Notify,
 }
 
-/// A place; free again when it is dropped, which has to be after its connection.
+/// A connection's slot in a `ConnectionLimiter`, freed on drop. Drop it only after the socket is closed.
 #[derive(Debug)]
 pub struct Place {
     door: Arc<Door>,
@@ -84,7 +84,7 @@ impl Guests {
         (self.last, guest)
     }
 
-    /// Frees a place; `None`: another has it.
+    /// Removes a connection and frees its slot. Returns `None` if it was already evicted or released.
     fn leave(&mut self, ip: IpAddr, number: u64) -> Option<Arc<Guest>> {
         let same = self.inside.get_mut(&ip)?;
         let guest = same.remove(&number)?;
@@ -95,7 +95,8 @@ impl Guests {
         Some(guest)
     }
 
-    /// Takes the place of one guest for a joining voter; `None`: nobody is in.
+    /// Evicts the longest-idle connection of the IP address with the most slots, counting the incoming connection from
+    /// `new_client`. Returns `None` if no connection holds a slot.
     fn make_room(&mut self, new_client: IpAddr) -> Option<Arc<Guest>> {
         let addresses = self.inside.iter().filter_map(|(ip, same)| {
             let heard = same
@@ -112,14 +113,14 @@ impl Guests {
 }
 
 impl Door {
-    /// The door of a port that is not for clients; `limit` is counted in `reached` when there is no place left.
+    /// Creates the limiter for a non-client port. Each time the slots are exhausted, `limit` is counted in `reached`.
     #[must_use]
     pub fn new(name: &'static str, limit: Limit, reached: Arc<ByKind<Limit>>) -> Arc<Self> {
         let places = Descriptors::of_process().places();
         Self::with(name, limit, reached, Whose::Other, places)
     }
 
-    /// The door of the ports for clients.
+    /// Creates the limiter that all client listeners share.
     #[must_use]
     pub fn for_clients(reached: Arc<ByKind<Limit>>) -> Arc<Self> {
         let limit = Limit::Connections;
@@ -157,17 +158,17 @@ impl Door {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Counts a connection that came too many after it was let in.
+    /// Counts in the metrics that this port's connection limit was reached.
     pub fn count_limit(&self) {
         self.reached.count(self.limit);
     }
 
-    /// The next connection, whether there is a place for it or not.
+    /// Accepts the next connection without acquiring a slot for it.
     pub async fn accept(&self, listener: &TcpListener) -> (TcpStream, SocketAddr) {
         accept(listener, self.name, &self.failed).await
     }
 
-    /// The next connection that gets a place.
+    /// Accepts connections until one acquires a slot, and returns that connection.
     pub async fn next(self: &Arc<Self>, listener: &TcpListener) -> (TcpStream, SocketAddr, Place) {
         loop {
             let (stream, address) = self.accept(listener).await;
@@ -178,10 +179,11 @@ impl Door {
         }
     }
 
-    /// Gives a connection a place; `None`: it has to go.
+    /// Acquires a slot for a new connection, evicting another if necessary. Returns `None`, and closes the new
+    /// connection, if too few file descriptors are left.
     ///
-    /// Where another one loses its place, this waits until that is closed: connections that come faster than
-    /// others can go would take the last file descriptors.
+    /// Waits until the evicted connection has closed. Otherwise, connections that arrive faster than others close would
+    /// exhaust the file descriptors.
     pub async fn enter(
         self: &Arc<Self>,
         mut stream: TcpStream,
@@ -219,7 +221,8 @@ impl Door {
         Descriptors::of_process().suffice(self.whose, stream)
     }
 
-    /// Counts and logs that `new_client` came when descriptors were short, or that `lost` has lost a place to it.
+    /// Counts and logs a shortage of file descriptors (`is_short`), or the eviction of a connection from `evicted` in
+    /// favor of `new_client`.
     fn tell(&self, is_short: bool, lost: Option<IpAddr>, new_client: IpAddr) {
         let name = self.name;
         if is_short {
@@ -240,27 +243,29 @@ impl Door {
     }
 }
 
-/// The same connection under the lowest number that is free: if it kept a high one, the next connection would
-/// get the low one and be taken for one that leaves enough.
+/// Moves the socket to the lowest free file descriptor. If it kept a high number, the next connection would get the low
+/// one and wrongly appear to leave enough descriptors free.
 fn lowered(stream: TcpStream) -> std::io::Result<TcpStream> {
     let high = stream.into_std()?;
     TcpStream::from_std(high.try_clone()?)
 }
 
 impl Place {
-    /// Something came or went on its connection.
+    /// Records I/O on the connection, which resets its idle time.
     pub fn heard(&self) {
         self.guest.heard_ms.store(self.door.now_ms(), Relaxed);
     }
 
-    /// Gives the place back, for it is known who is there; false: another has it.
+    /// Releases the slot once the remote side has identified itself. Returns false if the connection was already
+    /// evicted.
     #[must_use]
     pub fn give_back(&self) -> bool {
         let left = self.door.lock().leave(self.guest.ip, self.number);
         left.is_some()
     }
 
-    /// Does `work` until it is done or the place is lost: `None`. What gives the place back loses it no more.
+    /// Runs `work` to completion, or returns `None` if the connection is evicted first. A connection that has released
+    /// its slot cannot be evicted.
     pub async fn while_kept<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             done = work => Some(done),
@@ -291,7 +296,7 @@ mod tests {
         let (probe, _) = guests.enter(ip(2), 0);
         let many: Vec<_> = (1..=6).map(|at_ms| guests.enter(ip(1), at_ms)).collect();
         many[0].1.heard_ms.store(10, Relaxed);
-        // Others come, and so does the same one again.
+        // New connections arrive from two other addresses and from the busy address itself.
         for new_client in [3, 1, 4] {
             let loses = guests.make_room(ip(new_client)).unwrap();
             assert_eq!(loses.ip, ip(1));

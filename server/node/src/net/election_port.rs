@@ -1,19 +1,19 @@
-//! The transport of votes: one connection per pair of servers.
+//! The transport for leader election votes, with one connection per pair of servers.
 //!
-//! Of the two connections that a pair could have, the one dialed by the larger id is kept: the
-//! smaller dials only to be dialed back. Only the newest unsent message per peer matters, so the
-//! queue is one message; a new connection repeats the last one, because it may have been lost with
-//! the old connection. A peer that misbehaves costs its own connection; a stranger gets none.
+//! Of the two possible connections between a pair, the one dialed by the larger server id is kept. The smaller id dials
+//! only to request a dial-back. Only the newest unsent message per peer matters, so the send queue holds one message. A
+//! new connection resends the last message, which may have been lost with the old connection. A protocol violation
+//! closes only the offending peer's connection.
 //!
-//! A server that is in no configuration, since it is to join or was removed, is heard as well: it is
-//! dialed back where it says that it is. So is a member, before it is dialed where it should be: it may
-//! have missed the change that moved it.
+//! Non-members (joining or removed servers) are accepted too, and are dialed back at the address that they advertise. A
+//! member is also dialed at its advertised address before its configured one, because it may have missed the
+//! reconfiguration that moved it.
 //!
-//! A server with several addresses listens at each, and is dialed at one after the other until one answers. Over
-//! a connection whose network is gone nothing comes back; it ends soon then, so that another address has its turn.
+//! A server with several addresses listens on all of them, and they are dialed in turn until one answers. A connection
+//! over a failed network times out quickly, so that the next address can be tried.
 //!
-//! What goes over a connection, and which of two is kept, is as between servers of Apache ZooKeeper 3.9, so that
-//! both kinds can vote together.
+//! The wire format and the choice between two connections match Apache ZooKeeper 3.9, so that Quorate and Apache
+//! servers can take part in the same election.
 
 mod accept;
 mod dial;
@@ -42,40 +42,41 @@ use crate::net::tls::PeerSecurity;
 pub use accept::{BindFailed, run};
 use peer_link::PeerLink;
 
-/// Servers that are in no configuration and may be heard at the same time.
+/// Maximum number of non-members that the election port tracks at the same time.
 const STRANGERS_MAX: usize = 32;
 
-/// Who is where.
+/// The election addresses of all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Addresses {
-    /// Own addresses, for others to dial back; none when this server is no member.
+    /// This server's addresses, which it advertises for dial-backs. Empty if this server is not a member.
     pub own: Vec<HostPort>,
-    /// The other members.
+    /// The addresses of the other members, by server id.
     pub others: BTreeMap<Sid, Vec<HostPort>>,
 }
 
-/// What the transport is given.
+/// Configuration of the election transport.
 #[derive(Debug, Clone)]
 pub struct ElectionSettings {
-    /// Own id.
+    /// This server's id.
     pub sid: Sid,
-    /// Everyone.
+    /// The initial election addresses of all members.
     pub addresses: Addresses,
-    /// Bound of a connection attempt.
+    /// Timeout for one attempt to connect to a peer.
     pub connect_timeout: Duration,
-    /// Bound of waiting for the initial message.
+    /// Timeout for receiving the initial message on an accepted connection.
     pub handshake_timeout: Duration,
-    /// How long a network may be silent before another address is tried; `None`: servers have one.
+    /// How long an address may be unresponsive before the peer's next address is tried. `None` unless multi-address
+    /// reachability checks are enabled.
     pub silence_max: Option<Duration>,
-    /// Whether and how connections are secured.
+    /// TLS settings for connections between servers.
     pub security: PeerSecurity,
-    /// Whether and how servers prove who they are.
+    /// SASL authentication between servers.
     pub auth: PeerAuth,
-    /// Where they come in.
+    /// Limits incoming connections that have not completed their handshake.
     pub door: Arc<Door>,
 }
 
-/// The transport.
+/// Sends and receives leader election votes, over one connection per peer.
 #[derive(Debug)]
 pub struct ElectionPort {
     runtime: Handle,
@@ -98,7 +99,7 @@ struct Known {
 }
 
 impl ElectionPort {
-    /// Makes the transport; nothing is dialed before there is something to say.
+    /// Creates the election transport. A peer is not dialed until there is a message for it.
     #[must_use]
     pub fn new(
         runtime: Handle,
@@ -133,7 +134,8 @@ impl ElectionPort {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The members are these from here on: connections to those who left, or moved, end.
+    /// Updates the member addresses, and closes the connections to members that were removed or whose addresses
+    /// changed.
     pub fn set_addresses(&self, addresses: Addresses) {
         let mut known = self.known();
         if !addresses.own.is_empty() {
@@ -160,8 +162,8 @@ impl ElectionPort {
         peer_link.or_else(|| known.strangers.get(&sid)).cloned()
     }
 
-    /// The place of a server that introduced itself; `None`: a stranger that cannot be dialed back, or
-    /// one too many.
+    /// Finds or creates the link for the server that sent `hello`. Returns `None` for a non-member that advertises no
+    /// usable address or would exceed `NON_MEMBERS_MAX`.
     fn greeted(&self, hello: &InitialMessage) -> Option<Arc<PeerLink>> {
         let mut known = self.known();
         let said = said_addresses(hello);
@@ -192,7 +194,8 @@ impl ElectionPort {
         Some(peer_link)
     }
 
-    /// Sends a message to `to`, now or when there is a connection; replaces an unsent one.
+    /// Sends a vote notification to server `to`, dialing it if necessary. Replaces any notification that is still
+    /// unsent.
     pub fn notify(self: &Arc<Self>, to: Sid, notification: &Notification) {
         if let Some(peer_link) = self.peer_link(to)
             && peer_link.put(notification.encode())
@@ -201,10 +204,10 @@ impl ElectionPort {
         }
     }
 
-    /// Begins to dial unless a dial is under way or there is a connection.
+    /// Starts dialing the peer, unless it is already connected or being dialed.
     fn dial(self: &Arc<Self>, peer_link: &Arc<PeerLink>) {
-        // A stranger is only answered, and one with a larger id connects again when it asks again. By then another
-        // server may be at its address, whose connection each attempt would end.
+        // Never dial a non-member with a larger id: it reconnects by itself when it next sends a vote. Meanwhile
+        // another server may have taken over its address, and each attempt would close that server's connection.
         let comes_by_itself =
             peer_link.sid > self.sid && self.known().strangers.contains_key(&peer_link.sid);
         if !comes_by_itself && peer_link.begin_dial() {
@@ -213,7 +216,7 @@ impl ElectionPort {
         }
     }
 
-    /// Options of a connection with another server.
+    /// Sets the socket options of an election connection, including `TCP_USER_TIMEOUT` if configured.
     fn between_servers(&self, stream: &TcpStream) -> io::Result<()> {
         between_servers(stream)?;
         self.silence_max
@@ -228,7 +231,7 @@ impl ElectionPort {
     }
 }
 
-/// Where a server says that it is, without what is everywhere.
+/// Parses the addresses that a server advertises in its initial message, skipping wildcard addresses and port 0.
 fn said_addresses(hello: &InitialMessage) -> Vec<HostPort> {
     let address = |text: &String| {
         let (host, port) = text.rsplit_once(':')?;
@@ -253,7 +256,7 @@ fn limit_unacknowledged(stream: &TcpStream, limit: Duration) -> io::Result<()> {
     Ok(rustix::net::sockopt::set_tcp_user_timeout(stream, ms)?)
 }
 
-/// Other systems lack `TCP_USER_TIMEOUT`, and close such a connection after their own retransmission timeout.
+/// A no-op on systems without `TCP_USER_TIMEOUT`, which close a dead connection after their own retransmission timeout.
 #[cfg(not(target_os = "linux"))]
 fn limit_unacknowledged(_: &TcpStream, _: Duration) -> io::Result<()> {
     Ok(())

@@ -1,4 +1,4 @@
-//! Kerberos around `zk-kerberos`: the keytab, the clock, the random bytes, and the way to the KDC.
+//! The I/O around the sans-I/O `zk-kerberos` crate: keytab files, the clock, randomness and connections to the KDC.
 
 mod tickets;
 
@@ -20,42 +20,42 @@ use crate::observability::repeated::Repeated;
 
 pub use tickets::Tickets;
 
-/// Logins at this process; a ticket is good for clients and servers, and so is its memory.
+/// Process-wide Kerberos replay cache. Client and peer logins share it, because the same ticket is valid for both.
 static REPLAYS: LazyLock<Replays> = LazyLock::new(Replays::default);
 
 static REFUSED: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("Kerberos logins of clients refused"));
 
-/// Time since 1970.
+/// Returns the current time as a duration since the Unix epoch.
 pub(crate) fn now() -> Duration {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap_or_default()
 }
 
-/// Bytes that were never used before.
+/// Returns `N` cryptographically secure random bytes.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     const { assert!(N <= zk_core::NONCE_LEN) }
     let fresh = nonce::fresh();
     fresh.first_chunk().copied().expect("it is long enough")
 }
 
-/// One login of somebody who connected to this server.
+/// The server-side state of the Kerberos (GSSAPI) login on one incoming connection.
 #[derive(Debug, Default)]
 pub enum Exchange {
-    /// Nothing has come.
+    /// No token has been received yet.
     #[default]
     Fresh,
-    /// The ticket is good.
+    /// The ticket was accepted, and the rest of the SASL exchange is in progress.
     Accepted(Box<Accepted>),
-    /// It ended, well or not: there is no second one on a connection.
+    /// The login succeeded or failed. A connection cannot log in a second time.
     Over,
 }
 
 impl Exchange {
-    /// Takes the next token.
+    /// Processes the next token of the Kerberos login.
     ///
     /// # Errors
-    /// The other side has not proven who it is; why, and what helps.
+    /// Fails if authentication fails or the login has already ended. The message gives the cause and a remedy.
     pub async fn step(
         &mut self,
         token: Bytes,
@@ -64,7 +64,8 @@ impl Exchange {
         match std::mem::replace(self, Self::Over) {
             Self::Fresh => {
                 let service = service.clone();
-                // Each time, so that a new keytab counts at once. It may sit on a slow disk.
+                // Read the keytab for each login, so that new keys take effect at once. Use a blocking thread, as the
+                // disk may be slow.
                 let accepted = spawn_blocking(move || first(&token, &service)).await;
                 let (accepted, answer) = accepted.map_err(|e| e.to_string())??;
                 *self = Self::Accepted(Box::new(accepted));
@@ -81,7 +82,8 @@ impl Exchange {
         }
     }
 
-    /// Judges a client's tokens of SASL, where clients log in by Kerberos; leaves all else as it is.
+    /// If Kerberos is configured for clients, verifies the token of a SASL request and replaces the frame with the
+    /// result. Other frames are returned unchanged.
     pub async fn judge(
         &mut self,
         frame: ClientFrame,

@@ -1,4 +1,4 @@
-//! Listening sockets, made the same way for every port.
+//! Creates listening sockets and accepts connections, for all ports of the server.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,14 +12,14 @@ use zk_wire::membership::HostPort;
 use crate::config::BindAddress;
 use crate::observability::repeated::Repeated;
 
-/// Opens a listener; a host name is resolved first and its first address that binds is taken.
+/// Opens a TCP listener. A host name is resolved, and the first of its addresses that can be bound is used.
 ///
 /// # Errors
-/// As the system says it, with the address.
+/// Fails if the name cannot be resolved or no address can be bound.
 pub async fn listen(at: &BindAddress, backlog: u32) -> io::Result<TcpListener> {
     match at {
         BindAddress::All(port) => {
-            // One socket for both families where the machine has IPv6, as the Java server does.
+            // Use one dual-stack socket if IPv6 is available, as Apache ZooKeeper does.
             let v6 = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), *port);
             let v4 = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), *port);
             match bind(v6, backlog) {
@@ -44,7 +44,7 @@ pub async fn listen(at: &BindAddress, backlog: u32) -> io::Result<TcpListener> {
     }
 }
 
-/// Many systems write the machine's own name beside 127.0.1.1 into `/etc/hosts`.
+/// Warns if a host name resolves to a loopback address. Many systems map their own name to 127.0.1.1 in `/etc/hosts`.
 fn warn_of_loopback(host: &HostPort, address: SocketAddr) {
     let is_name = host.host.parse::<IpAddr>().is_err() && host.host != "localhost";
     if is_name && address.ip().is_loopback() {
@@ -74,20 +74,20 @@ fn bind(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
     open().map_err(named)
 }
 
-/// Options of a connection between servers: no delay, and a dead host is noticed in the end.
+/// Sets `TCP_NODELAY` and TCP keepalive on a connection between servers, so that a dead host is eventually detected.
 ///
 /// # Errors
-/// A socket that is already gone.
+/// Fails if an option cannot be set, for example because the connection was already closed.
 pub fn between_servers(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     SockRef::from(stream).set_keepalive(true)
 }
 
-/// How long to pause after an accept that failed: descriptors may be used up, and trying at once
-/// again would only burn the processor that could close some.
+/// Delay after a failed accept. File descriptors may be exhausted, and a busy retry loop would take CPU time from the
+/// tasks that could free some.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The next connection of the port `name`, however often the system refuses to give one.
+/// Accepts the next connection, retrying on errors. Errors are logged to `failed` with the port's `name`.
 pub async fn accept(
     listener: &TcpListener,
     name: &str,
@@ -96,7 +96,7 @@ pub async fn accept(
     loop {
         match listener.accept().await {
             Ok(accepted) => return accepted,
-            // It has gone again, which says nothing about the next one.
+            // The client aborted before it was accepted. This does not affect the next connection, so retry at once.
             Err(e) if e.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(e) => {
                 failed.warn(

@@ -1,4 +1,4 @@
-//! Where the members are, and what follows from it for this server's ports.
+//! Derives the addresses that this server binds and dials from the ensemble membership.
 
 use zk_core::Configs;
 use zk_wire::Sid;
@@ -7,7 +7,7 @@ use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 use crate::config::{self, BindAddress, Mode, Settings, bind};
 use crate::net::election_port::Addresses;
 
-/// Where the members are at the start; `None` without an ensemble.
+/// Returns this server's id and the committed and proposed membership at startup. `None` for a standalone server.
 #[must_use]
 pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
     let Mode::Ensemble { sid, membership } = &settings.mode else {
@@ -20,7 +20,7 @@ pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
     Some((*sid, with_addresses(settings, configs)))
 }
 
-/// The same configs with the addresses at which their servers are found.
+/// Applies the address overrides of a migration to `configs`. Returns them unchanged if no migration is in progress.
 #[must_use]
 pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
     match &settings.migration {
@@ -29,8 +29,8 @@ pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
     }
 }
 
-/// Everybody's place on the election port: of the members in force, and of those to come. `joining` is
-/// the own line of a server that is none of them.
+/// Collects the election addresses of the committed and the proposed members. `joining` is this server's own `server.N`
+/// entry, used if it is not a committed member.
 #[must_use]
 pub fn election_addresses(sid: Sid, configs: &Configs, joining: Option<&ServerSpec>) -> Addresses {
     let members = |m: &Membership| -> Vec<(Sid, Vec<HostPort>)> {
@@ -43,14 +43,15 @@ pub fn election_addresses(sid: Sid, configs: &Configs, joining: Option<&ServerSp
     all.extend(configs.proposed.iter().flat_map(members));
     let mut addresses = Addresses::default();
     addresses.others.extend(all);
-    // Its own place changes only with the config in force.
+    // This server's own address changes only when a reconfiguration is committed.
     let own = configs.committed.servers.get(&sid).or(joining);
     addresses.own = own.map(ServerSpec::election_places).unwrap_or_default();
     addresses.others.remove(&sid);
     addresses
 }
 
-/// Where this server listens for its peers, with the places of one port; `None` when it is no member.
+/// Returns this server's bind addresses for one peer port, which `addresses_of` selects. `None` if this server is not a
+/// member.
 #[must_use]
 pub fn own_bind(
     sid: Sid,
@@ -62,7 +63,7 @@ pub fn own_bind(
     Some(bind_of(&places(own), listen_all))
 }
 
-/// The same for a server with these places.
+/// Converts `addresses` to distinct bind addresses. With `listen_all`, each port is bound on all interfaces.
 #[must_use]
 pub fn bind_of(places: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
     let mut binds = Vec::new();
@@ -75,15 +76,16 @@ pub fn bind_of(places: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
     binds
 }
 
-/// Where clients connect, when the members say so; `kept_to` is `clientPortAddress`.
+/// Returns the client port's bind address from this server's membership entry, if it has one. `client_port_address` is
+/// the `clientPortAddress` setting.
 #[must_use]
 pub fn client_bind(sid: Sid, config: &Membership, kept_to: Option<&str>) -> Option<BindAddress> {
     let client = config.servers.get(&sid)?.client.as_ref()?;
     Some(config::client_bind(client, kept_to))
 }
 
-/// Where a leader may be followed: it moves when it commits what was proposed, and whether it did may
-/// not be known here yet.
+/// Returns the quorum addresses of leader `sid`, proposed before committed. A leader changes its address when it
+/// commits a reconfiguration, which this server may not have learned yet.
 #[must_use]
 pub fn quorum_addresses(configs: &Configs, sid: Sid) -> Vec<HostPort> {
     let proposed = configs.proposed.as_ref();
@@ -98,7 +100,8 @@ pub fn quorum_addresses(configs: &Configs, sid: Sid) -> Vec<HostPort> {
     addresses
 }
 
-/// Where an observer may follow a follower; nowhere if server `sid` is no observer.
+/// Returns the observer master addresses of all voters, for observer `sid` to connect to. Empty if `sid` is not an
+/// observer.
 #[must_use]
 pub fn observer_master_addresses(configs: &Configs, sid: Sid, port: u16) -> Vec<HostPort> {
     let members = &configs.committed;

@@ -1,4 +1,4 @@
-//! From the ports between servers to the driver.
+//! Messages from the election and quorum ports to the driver that runs the core.
 
 use std::sync::Arc;
 
@@ -7,18 +7,18 @@ use zk_core::{Input, LinkId};
 
 use crate::net::outbox::Outbox;
 
-/// Something that a peer's socket brings.
+/// A message from a peer connection's task to the driver that runs the core.
 #[derive(Debug)]
 pub enum PeerMessage {
     /// A learner's connection was accepted; its packets follow.
     LinkAccepted {
-        /// Even number.
+        /// The id of the new link. Accepted links have even ids.
         link: LinkId,
-        /// How to answer.
+        /// The queue for packets to the learner.
         outbox: Arc<Outbox>,
     },
-    /// Answered when the core has handled all earlier messages.
+    /// A barrier: the driver replies once the core has handled all earlier messages.
     Checkpoint(oneshot::Sender<()>),
-    /// For the core as it is.
+    /// An input that the driver passes to the core unchanged.
     Input(Input),
 }

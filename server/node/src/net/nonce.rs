@@ -1,11 +1,11 @@
-//! Random bytes of the system, for challenges that nobody may foresee.
+//! Unpredictable nonces for authentication challenges, from the operating system's random source.
 
 use zk_core::NONCE_LEN;
 
-/// Bytes that were never used before.
+/// Returns a new cryptographically secure random nonce.
 ///
 /// # Panics
-/// When the system has no random source, which no system that runs this program lacks.
+/// Panics if the operating system's random source fails.
 #[must_use]
 pub fn fresh() -> [u8; NONCE_LEN] {
     let mut bytes = [0; NONCE_LEN];
@@ -13,7 +13,7 @@ pub fn fresh() -> [u8; NONCE_LEN] {
     bytes
 }
 
-/// The same in hexadecimal.
+/// Returns a new random nonce as a hexadecimal string.
 #[must_use]
 pub fn text() -> String {
     fresh().iter().map(|byte| format!("{byte:02x}")).collect()

@@ -1,8 +1,8 @@
-//! What is still to be written to one socket, and what all sockets of clients have of it.
+//! Per-socket send queues, and the accounting of queued bytes across all client connections.
 //!
-//! A turn of the core puts frames in and never waits. They leave in one write: by the thread of the turn if the socket
-//! takes them at once, else by the socket's task. A slow reader costs memory up to a limit and then its connection,
-//! but never a moment of the core.
+//! A turn of the core queues frames without blocking. They are then written together: by the thread that ran the turn
+//! if the socket accepts them immediately, and otherwise by the socket's task. A slow reader consumes memory up to a
+//! limit and is then disconnected, but never stalls the core.
 
 mod direct;
 
@@ -19,28 +19,27 @@ use tokio::time::{Duration, Instant, timeout};
 
 pub use direct::{Direct, PlainWriter};
 
-/// From this size on a piece is queued by reference and not copied.
+/// Payloads of at least this many bytes are queued by reference instead of copied.
 const COPY_MAX_BYTES: usize = 16 * 1024;
 
-/// Small pieces are put together up to about this size, so that memory is free again as they are written, and no
-/// buffer is so large that the allocator would fetch it from the system each time.
+/// Small payloads are coalesced into buffers of about this size. Memory is then freed as the write progresses, and no
+/// buffer is so large that the allocator requests it from the OS each time.
 const CHUNK_BYTES: usize = 32 * 1024;
 
-/// The first buffer for small pieces, bytes. An idle connection has none.
+/// Initial capacity in bytes of the buffer that coalesces small payloads. An idle connection has no such buffer.
 const TAIL_MIN_BYTES: usize = 1024;
 
-/// Pieces of a stream that may wait for the socket.
+/// Maximum number of pieces of a streamed payload that are produced ahead of the socket.
 const PIECES_AHEAD: usize = 4;
 
-/// How far a queue may be off what the sum of all has of it, bytes: readers that keep up never touch the sum,
-/// which all threads share.
+/// An outbox updates the shared `QueuedBytes` total only when its own size has drifted by more than this many bytes.
+/// Clients that keep up therefore never contend on the shared counter.
 const UNSUMMED_MAX_BYTES: usize = 4 * 1024;
 
-/// How long the last bytes of a closing connection may take: enough for a healthy peer, and a dead
-/// one is not worth more.
+/// Timeout for writing the last bytes of a closing connection. Long enough for a healthy peer.
 pub(crate) const DRAIN_MAX: Duration = Duration::from_secs(5);
 
-/// What waits for readers in several queues together.
+/// The total bytes queued in the outboxes of all client connections, and the limit on that total.
 #[derive(Debug)]
 pub struct Unread {
     bytes: AtomicU64,
@@ -48,7 +47,7 @@ pub struct Unread {
 }
 
 impl Unread {
-    /// Nothing yet, of at most `bytes_max`.
+    /// Creates a zeroed counter with a limit of `bytes_max`.
     #[must_use]
     pub fn new(bytes_max: u64) -> Arc<Self> {
         Arc::new(Self {
@@ -57,13 +56,13 @@ impl Unread {
         })
     }
 
-    /// Whether it is more than it may be.
+    /// Whether the total of queued bytes exceeds its limit.
     #[must_use]
     pub fn is_too_much(&self) -> bool {
         self.bytes.load(Relaxed) > self.bytes_max
     }
 
-    /// Whether there is room for more than the next reply.
+    /// Whether the total of queued bytes is at most 15/16 of its limit, the level at which closing slow clients stops.
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.bytes.load(Relaxed) <= self.bytes_max - self.bytes_max / 16
@@ -78,20 +77,20 @@ impl Unread {
     }
 }
 
-/// The queue of one socket.
+/// The bounded send queue of one socket.
 #[derive(Debug)]
 pub struct Outbox {
     state: Mutex<State>,
     wake: Notify,
     limit_bytes: usize,
-    /// The sum in which it counts.
+    /// The total across connections that this outbox contributes to, if any.
     unread: Option<Arc<Unread>>,
 }
 
-/// What is written in one go.
+/// One entry of the send queue.
 enum Chunk {
     Bytes(Bytes),
-    /// Made when the socket takes it, so that it is never in memory as a whole.
+    /// Bytes that are produced as the socket accepts them, so that they are never all in memory.
     Stream(Box<dyn Iterator<Item = Bytes> + Send>),
 }
 
@@ -110,21 +109,21 @@ struct State {
     tail: Vec<u8>,
     direct: Direct,
     writer: Writer,
-    /// Whether somebody was told to flush, and has not done it yet.
+    /// Whether a caller has received `Pushed::First` and has not flushed yet.
     is_touched: bool,
     queued_bytes: usize,
-    /// Taken from the queue, and not yet with the system.
+    /// Bytes taken from the queue but not yet written to the socket.
     writing_bytes: usize,
-    /// Since when no chunk was written to its end; `None`: nothing is being written.
+    /// When the write in progress started or last completed a chunk. `None` if the socket's task is not writing.
     stuck_since: Option<Instant>,
-    /// As much as the sum has of it.
+    /// This outbox's current contribution to the shared `QueuedBytes` total.
     summed_bytes: usize,
     finished: Option<String>,
-    /// Nothing is written any more.
+    /// Whether the queue was discarded, after which nothing more is written.
     discarded: bool,
 }
 
-/// Who writes to the socket: one at a time, so that bytes stay in order.
+/// Identifies the socket's current writer. There is only one at a time, so that bytes stay in order.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Writer {
     #[default]
@@ -133,27 +132,27 @@ enum Writer {
     Direct,
 }
 
-/// Whether whoever added something has to flush.
+/// The result of adding to an outbox, which indicates whether the caller must flush it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pushed {
-    /// Yes: it is the first since the last flush.
+    /// The first push since the last flush. The caller must flush the outbox.
     First,
-    /// No: a flush is due already.
+    /// An earlier push has already made a flush due.
     More,
 }
 
-/// The queue is over its limit: the connection must go.
+/// The outbox would exceed its size limit. The caller must close the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Overflow;
 
 impl Outbox {
-    /// An empty queue that takes `limit_bytes`.
+    /// Creates an empty outbox that holds up to `limit_bytes`.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
         Self::with(limit_bytes, None)
     }
 
-    /// The same, which counts in `unread`.
+    /// Creates an empty outbox that holds up to `limit_bytes` and contributes to the shared `total`.
     #[must_use]
     pub fn counted(limit_bytes: usize, unread: Arc<Unread>) -> Self {
         Self::with(limit_bytes, Some(unread))
@@ -169,25 +168,25 @@ impl Outbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing in here can panic half-way through a change.
+        // Poisoning can be ignored: no update of the outbox state can panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets [`Outbox::write_here`] write to this socket.
+    /// Attaches the socket handle that [`Outbox::flush_inline`] writes to.
     pub fn connect(&self, direct: Direct) {
         self.lock().direct = direct;
     }
 
-    /// Bytes that are not with the system yet.
+    /// Returns the number of bytes that are queued or being written, and have not reached the socket yet.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.lock().held_bytes()
     }
 
-    /// Adds a payload behind its four-byte length.
+    /// Queues a payload with a four-byte length prefix.
     ///
     /// # Errors
-    /// [`Overflow`]; nothing was added.
+    /// Fails with [`Overflow`], and queues nothing, if the outbox would exceed its limit.
     pub fn push_frame(&self, payload: &Bytes) -> Result<Pushed, Overflow> {
         let len = i32::try_from(payload.len()).map_err(|_| Overflow)?;
         let mut state = self.lock();
@@ -199,10 +198,10 @@ impl Outbox {
         Ok(state.touch())
     }
 
-    /// Adds bytes as they are.
+    /// Queues raw bytes without a length prefix.
     ///
     /// # Errors
-    /// [`Overflow`]; nothing was added.
+    /// Fails with [`Overflow`], and queues nothing, if the outbox would exceed its limit.
     pub fn push(&self, raw: Bytes) -> Result<Pushed, Overflow> {
         let mut state = self.lock();
         if state.reserve(raw.len(), self.limit_bytes)? {
@@ -212,10 +211,11 @@ impl Outbox {
         Ok(state.touch())
     }
 
-    /// The same, and leaves `buffer` empty for the next bytes. A long one is taken, and a short one copied.
+    /// Queues the contents of `buffer` and leaves it empty for reuse. A large buffer is moved, and a small one is
+    /// copied.
     ///
     /// # Errors
-    /// [`Overflow`]; nothing was added.
+    /// Fails with [`Overflow`], and queues nothing, if the outbox would exceed its limit.
     pub fn push_from(&self, buffer: &mut Vec<u8>) -> Result<Pushed, Overflow> {
         if buffer.len() >= COPY_MAX_BYTES {
             return self.push(std::mem::take(buffer).into());
@@ -230,20 +230,21 @@ impl Outbox {
         has_room.map(|_| state.touch())
     }
 
-    /// Adds a stream of bytes, whose pieces are made as fast as the socket takes them.
+    /// Queues a stream of bytes whose pieces are produced only as fast as the socket accepts them.
     pub fn push_stream(&self, pieces: impl Iterator<Item = Bytes> + Send + 'static) {
         let mut state = self.lock();
         state.cut_tail();
         state.chunks.push_back(Chunk::Stream(Box::new(pieces)));
     }
 
-    /// Tells the socket's task that there is something; once per turn is enough.
+    /// Wakes the socket's task to write the queued bytes. One call per turn of the core is enough.
     pub fn flush(&self) {
         self.lock().is_touched = false;
         self.wake.notify_one();
     }
 
-    /// Writes on the calling thread what the socket takes at once, and leaves the rest to its task.
+    /// Writes on the calling thread as much as the socket accepts without blocking, and leaves the rest to the socket's
+    /// task.
     pub fn write_here(&self) {
         let mut state = self.lock();
         state.is_touched = false;
@@ -259,7 +260,8 @@ impl Outbox {
         state.writing_bytes = std::mem::take(&mut state.queued_bytes);
         state.writer = Writer::Direct;
         drop(state);
-        // After an error the task tries, and ends the connection.
+        // Treat an error as zero bytes written. The socket's task then retries, gets the error, and closes the
+        // connection.
         let written = socket.try_write(&bytes).unwrap_or(0);
         let mut state = self.lock();
         state.writer = Writer::Nobody;
@@ -278,13 +280,13 @@ impl Outbox {
         }
     }
 
-    /// Ends the queue: what is in it is written, then the connection closes.
+    /// Closes the outbox gracefully: the queued bytes are written, and then the connection closes.
     pub fn finish(&self, why: impl Into<String>) {
         self.lock().finished.get_or_insert(why.into());
         self.wake.notify_one();
     }
 
-    /// Ends the queue at once: what is in it is forgotten, and so is what still comes.
+    /// Closes the outbox immediately, dropping the queued bytes and any that are pushed later.
     pub fn discard(&self, why: impl Into<String>) {
         let mut state = self.lock();
         state.discarded = true;
@@ -299,7 +301,7 @@ impl Outbox {
         self.wake.notify_one();
     }
 
-    /// Waits for [`Outbox::finish`] while there is no socket yet; returns why.
+    /// Waits until [`Outbox::finish`] is called, and returns the reason. For use before the socket is connected.
     pub async fn finished(&self) -> String {
         loop {
             if let Some(why) = self.lock().finished.clone() {
@@ -309,7 +311,8 @@ impl Outbox {
         }
     }
 
-    /// How much its reader costs the others: unread bytes, times the milliseconds for which it took none.
+    /// Scores how slow the reader is, for choosing clients to disconnect: pending bytes times the milliseconds without
+    /// write progress.
     #[must_use]
     pub fn burden(&self, now: Instant) -> u64 {
         let state = self.lock();
@@ -318,10 +321,11 @@ impl Outbox {
         (state.held_bytes() as u64).saturating_mul(1 + stuck_ms)
     }
 
-    /// Writes what comes, until the queue is finished and empty; returns why it was finished.
+    /// Writes queued bytes to `socket` until the outbox is finished and empty. Returns the reason for which it was
+    /// finished.
     ///
     /// # Errors
-    /// Those of the socket.
+    /// Fails if a write fails, or if the last bytes of a closing connection time out.
     pub async fn drain_to<W: AsyncWrite + Unpin>(&self, socket: &mut W) -> std::io::Result<String> {
         loop {
             let (chunks, finished) = self.take();
@@ -332,12 +336,12 @@ impl Outbox {
                 self.wake.notified().await;
                 continue;
             }
-            // Boxed, because an idle connection should not carry the state of a write.
+            // Boxed so that the task of an idle connection does not include the size of the write future.
             Box::pin(self.write(chunks, finished.is_some(), socket)).await?;
         }
     }
 
-    /// Writes what was taken; the last bytes of a connection get only some time.
+    /// Writes `chunks` to the socket. Once the outbox is finished, the write is limited to `DRAIN_TIMEOUT`.
     async fn write<W: AsyncWrite + Unpin>(
         &self,
         mut chunks: VecDeque<Chunk>,
@@ -374,11 +378,12 @@ impl Outbox {
         }
     }
 
-    /// All that waits, to be written; what was taken before is written by now.
+    /// Takes all queued chunks for the socket's task to write, with the close reason if the outbox is finished. The
+    /// previous batch must be fully written.
     fn take(&self) -> (VecDeque<Chunk>, Option<String>) {
         let mut state = self.lock();
         if state.writer == Writer::Direct {
-            // That thread wakes the task if anything is left.
+            // Another thread is writing directly to the socket, and wakes this task if bytes remain afterwards.
             return (VecDeque::new(), None);
         }
         state.cut_tail();
@@ -394,7 +399,7 @@ impl Outbox {
         (chunks, state.finished.clone())
     }
 
-    /// A chunk is with the system, and others follow.
+    /// Records that a chunk of `len` bytes was written while more chunks of the batch remain.
     fn written(&self, len: usize) {
         let mut state = self.lock();
         state.writing_bytes = state.writing_bytes.saturating_sub(len);
@@ -402,7 +407,8 @@ impl Outbox {
         self.sum_up(&mut state);
     }
 
-    /// Lets the sum know, when it is far off.
+    /// Updates the shared `QueuedBytes` total if this outbox has drifted far from its last contribution or has become
+    /// empty.
     fn sum_up(&self, state: &mut State) {
         let Some(unread) = &self.unread else { return };
         let (held, summed) = (state.held_bytes(), state.summed_bytes);
@@ -412,7 +418,8 @@ impl Outbox {
         }
     }
 
-    /// Ends some time after the queue was finished, so that a stuck write cannot hold the socket.
+    /// Resolves `DRAIN_TIMEOUT` after the outbox is finished, or at once if it is discarded, so that a stalled write
+    /// cannot keep the socket open.
     async fn finished_for_long(&self) {
         loop {
             self.wake.notified().await;
@@ -425,7 +432,7 @@ impl Outbox {
             }
             if finished {
                 tokio::time::sleep(DRAIN_MAX).await;
-                // The writer may need the wake-up that was used up here.
+                // Restore the notification consumed above, which the write loop may be waiting for.
                 self.wake.notify_one();
                 return;
             }
@@ -433,14 +440,14 @@ impl Outbox {
     }
 }
 
-/// Makes the pieces on another thread: this one also serves clients, and a socket that always has room never makes
-/// it pause.
+/// Writes a streamed payload. The pieces are produced on a blocking thread: this thread also serves clients, and would
+/// never yield if the socket were always writable.
 async fn write_stream<W: AsyncWrite + Unpin>(
     mut pieces: Box<dyn Iterator<Item = Bytes> + Send>,
     socket: &mut W,
 ) -> std::io::Result<()> {
     let (sender, mut made) = mpsc::channel(PIECES_AHEAD);
-    // Ends early when the connection is gone.
+    // The producer stops early if the connection closes and the receiver is dropped.
     let making = spawn_blocking(move || pieces.all(|piece| sender.blocking_send(piece).is_ok()));
     while let Some(piece) = made.recv().await {
         socket.write_all(&piece).await?;
@@ -464,12 +471,13 @@ impl State {
         self.queued_bytes + self.writing_bytes
     }
 
-    /// Whether `len` bytes are to be added: not to a queue that was discarded.
+    /// Accounts for `len` more bytes. Returns `Ok(false)` if the outbox was discarded, and fails if `limit` would be
+    /// exceeded.
     fn reserve(&mut self, len: usize, limit: usize) -> Result<bool, Overflow> {
         if self.discarded {
             return Ok(false);
         }
-        // A single reply may be larger than the limit; a pile may not.
+        // An empty outbox accepts a single reply of any size, even above the limit.
         let held = self.held_bytes();
         if held > 0 && held.saturating_add(len) > limit {
             return Err(Overflow);
@@ -508,7 +516,7 @@ impl State {
     fn cut_tail(&mut self) {
         if !self.tail.is_empty() {
             let mut tail = std::mem::take(&mut self.tail);
-            // The limits count bytes, so a waiting buffer must not be much larger than its content.
+            // The limits count content bytes, so a queued buffer must not have much spare capacity.
             if tail.capacity() > 2 * tail.len() {
                 tail.shrink_to_fit();
             }

@@ -1,5 +1,5 @@
-//! How servers prove to each other who they are, right behind the connection (and its TLS): SASL with
-//! DIGEST-MD5 or Kerberos.
+//! SASL authentication between servers, with DIGEST-MD5 or Kerberos. It runs right after the connection and any TLS
+//! session are established.
 //!
 //! ```text
 //! dialer                                   acceptor
@@ -8,9 +8,9 @@
 //!   magic, 0, response --------------------->
 //!          <------------------- magic, 1, proof       or magic, -1
 //! ```
-//! Tokens of Kerberos go the same way; there are some more of them, and the first one is not empty.
+//! The diagram shows DIGEST-MD5. Kerberos uses the same packets, with more round trips and a non-empty first token.
 //!
-//! Source: `SaslQuorumAuthServer`, `SaslQuorumAuthLearner`, `SaslQuorumServerCallbackHandler` and `QuorumAuth` of
+//! Mirrors `SaslQuorumAuthServer`, `SaslQuorumAuthLearner`, `SaslQuorumServerCallbackHandler` and `QuorumAuth` of
 //! Apache ZooKeeper 3.9.
 
 use std::sync::{Arc, LazyLock};
@@ -32,22 +32,22 @@ use crate::net::peer_failures::Direction;
 use crate::net::tls::PeerStream;
 use crate::observability::repeated::Repeated;
 
-/// What begins each packet, and nothing else that servers send.
+/// The magic number that starts every SASL packet, and distinguishes it from all other messages between servers.
 const MAGIC: u64 = 0x5f24_3501_3501_edcc;
 
-/// Longest token that is taken.
+/// Maximum length of a received SASL token, in bytes.
 const TOKEN_LEN_MAX: usize = zk_kerberos::TOKEN_LEN_MAX;
 
-/// Tokens that a login with Kerberos takes at most.
+/// Maximum number of tokens that this server sends in one Kerberos login.
 const TOKENS_MAX: usize = 5;
 
-/// A peer that is silent in the middle of it is worth no longer than this.
+/// Timeout for the whole SASL exchange with a peer.
 const DIALOGUE_MAX: Duration = Duration::from_secs(10);
 
 static UNPROVEN: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("connections accepted from servers without SASL"));
 
-/// `status` of a packet.
+/// The `status` field of a SASL packet between servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
     InProgress,
@@ -55,7 +55,7 @@ enum Status {
     Error,
 }
 
-/// Whether and how this server proves who it is, and asks others to.
+/// Performs SASL authentication on outgoing and incoming connections between servers.
 #[derive(Debug, Clone, Default)]
 pub struct PeerAuth {
     context: Option<Arc<ServerContext>>,
@@ -63,7 +63,8 @@ pub struct PeerAuth {
 }
 
 impl PeerAuth {
-    /// By the settings that are in force there when a connection begins. By default nobody proves anything.
+    /// Creates an authenticator that uses the settings in effect when each connection starts. `PeerAuth::default()`
+    /// disables authentication instead.
     #[must_use]
     pub fn new(context: Arc<ServerContext>) -> Self {
         Self {
@@ -77,10 +78,10 @@ impl PeerAuth {
         in_force.settings.peer_auth.clone()
     }
 
-    /// The side that made the connection to `host`, as the members have it.
+    /// Authenticates an outgoing connection, if SASL is configured. `host` is the peer's host name from the membership.
     ///
     /// # Errors
-    /// The other side does not take this server's word, or does not prove its own.
+    /// Fails if the peer rejects this server's credentials, fails to authenticate itself, or times out.
     pub async fn dialed(&self, stream: PeerStream, host: &str) -> Result<PeerStream, String> {
         let Some(dialing) = self.in_force().and_then(|s| s.dialing) else {
             return Ok(stream);
@@ -99,17 +100,18 @@ impl PeerAuth {
         outcome.inspect_err(|why| self.record(Direction::To(host), why))
     }
 
-    /// The side that accepted it.
+    /// Authenticates an incoming connection from another server, if SASL is configured.
     ///
     /// # Errors
-    /// The other side must prove who it is, and does not.
+    /// Fails if the peer's login fails or times out, or if the peer skips a required login.
     pub async fn accepted(&self, mut stream: PeerStream) -> Result<PeerStream, String> {
         let Some(settings) = self.in_force() else {
             return Ok(stream);
         };
         let dialogue = async {
             let from = stream.remote_ip().ok_or("closed by the other side")?;
-            // A server with a smaller id that needs no login closes here.
+            // EOF here is not recorded as a failure: a server with a smaller id that does not use SASL closes after
+            // requesting a dial-back.
             let head = stream.read_u64().await.map_err(|e| e.to_string())?;
             stream.put_back(&head.to_be_bytes());
             let outcome = verify(self, &settings, head, stream).await;
@@ -133,11 +135,11 @@ impl PeerAuth {
     }
 }
 
-/// Whether a service is on the host of a member. Users, who have no host, have tickets too, and so have the
-/// servers of other ensembles.
+/// Whether `principal` is a service principal on the host of a committed or proposed member. A valid ticket is not
+/// enough, because users and the servers of other ensembles have tickets too.
 ///
-/// Apache's servers know the hosts that were members when they started, and let nobody in who joins later. Here a
-/// server is known as soon as the config with it is proposed.
+/// Apache accepts only the hosts that were members at startup, and so rejects servers that join later. Quorate accepts
+/// a host as soon as a configuration that contains it is proposed.
 fn is_on_a_host_of(configs: &Configs, principal: &Principal) -> bool {
     let [_, host] = principal.parts.as_slice() else {
         return false;
@@ -301,7 +303,7 @@ async fn receive(stream: &mut PeerStream) -> Result<(Status, Bytes), String> {
         _ => Status::Error,
     };
     let len = match head.get_i32() {
-        // No token at all.
+        // A length of -1 encodes a null token.
         -1 => 0,
         len => usize::try_from(len).unwrap_or(usize::MAX),
     };
@@ -337,7 +339,7 @@ mod tests {
         assert!(!known(OLD, None, new_client));
         assert!(known(OLD, Some(&joined), new_client));
         assert!(known(&joined, None, new_client));
-        // One that leaves is needed until the config without it is in force.
+        // A leaving server stays authorized until the configuration without it is committed.
         assert!(known(&joined, Some(OLD), new_client));
         assert!(!known(OLD, None, new_client));
     }

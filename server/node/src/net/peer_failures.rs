@@ -1,4 +1,4 @@
-//! Recent failures of TLS and SASL between servers, and duplicate server ids, for the log and the status.
+//! Tracks recent TLS and SASL failures between servers, and duplicate server ids, for the log and the status page.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,31 +10,33 @@ use zk_wire::Sid;
 
 use crate::observability::repeated::Repeated;
 
-/// How long a failure is reported. A server that needs the connection tries again much sooner.
+/// How long a failure stays in the status. A peer that needs the connection retries much sooner, so a persistent
+/// failure stays visible.
 const REPORTED_FOR: Duration = Duration::from_secs(10);
 
-/// How long a duplicate id is reported: longer than the operator waits between two status requests.
+/// How long a duplicate server id stays in the status. Longer than the operator's polling interval.
 const DUPLICATE_REPORTED_FOR: Duration = Duration::from_secs(60);
 
-/// The most failures that are kept for each direction.
+/// Maximum number of failures that are kept per direction (incoming and outgoing).
 const KEPT_MAX: usize = 8;
 
-/// The other end of a connection.
+/// The direction of a peer connection, with its remote host.
 #[derive(Debug, Clone, Copy)]
 pub enum Direction<'a> {
-    /// This server has dialed a host.
+    /// An outgoing connection to the given host.
     To(&'a str),
-    /// The connection has come from an address.
+    /// An incoming connection from the given IP address.
     From(IpAddr),
 }
 
-/// The last failure for each other end.
+/// The most recent TLS or SASL failure for each remote host, and recently seen duplicate server ids.
 #[derive(Debug)]
 pub struct PeerFailures {
-    /// By whether it was incoming, and the host. Anybody can cause incoming failures, which must not displace the others.
+    /// Recent failures, keyed by `(is_incoming, host)`. The directions are limited separately, so that incoming
+    /// failures, which anyone can cause, cannot displace outgoing ones.
     recent: Mutex<BTreeMap<(bool, String), (Instant, String)>>,
     log: Repeated,
-    /// When a second server was last refused, by id. Only ids of running servers get here.
+    /// When a second server with each id was last refused. Contains only ids of running servers.
     duplicates: Mutex<BTreeMap<Sid, Instant>>,
 }
 
@@ -55,7 +57,7 @@ impl PeerFailures {
         recent
     }
 
-    /// Logs and remembers a failure.
+    /// Logs a failed peer connection and records it for the status page.
     pub fn record(&self, direction: Direction<'_>, why: &str) {
         let (key, from, line) = match direction {
             Direction::To(host) => (
@@ -87,19 +89,19 @@ impl PeerFailures {
         duplicates
     }
 
-    /// Remembers that a second server with this id was refused.
+    /// Records that a server was refused because another server already uses the id `sid`.
     pub fn record_duplicate(&self, sid: Sid) {
         self.current_duplicates().insert(sid, Instant::now());
     }
 
-    /// The ids of the recently refused servers; `None` if there are none.
+    /// Returns the server ids that were recently seen as duplicates, or `None` if there are none.
     #[must_use]
     pub fn duplicate_ids(&self) -> Option<Vec<i64>> {
         let ids: Vec<i64> = self.current_duplicates().keys().map(|sid| sid.0).collect();
         Some(ids).filter(|ids| !ids.is_empty())
     }
 
-    /// The recent failures, outgoing ones first; `None` if there are none.
+    /// Returns one line per recent failure, outgoing connections first, or `None` if there are none.
     #[must_use]
     pub fn lines(&self) -> Option<Vec<String>> {
         let lines: Vec<String> = self

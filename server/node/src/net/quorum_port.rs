@@ -1,6 +1,7 @@
-//! The port between leader and learners: open while leading, dialed while following.
+//! The quorum port, which carries Zab packets between a leader and its learners. A server listens on it while leading,
+//! and dials it while following or observing.
 //!
-//! Sources: `Leader.LearnerCnxAcceptor`, `LearnerHandler` and `Learner` of Apache ZooKeeper 3.9.
+//! Mirrors `Leader.LearnerCnxAcceptor`, `LearnerHandler` and `Learner` of Apache ZooKeeper 3.9.
 
 mod leader_side;
 mod learner_side;
@@ -27,34 +28,35 @@ use crate::observability::metrics::Summary;
 pub use leader_side::{LeaderPort, LeaderSide, OBSERVER_BIND_PAUSE, QUORUM_BIND_PAUSE};
 pub use learner_side::{Dial, LearnerSide};
 
-/// A link is not read while this many of its bytes wait for the core.
+/// Backpressure threshold: after sending this many bytes to the core, a link pauses reading until the core has handled
+/// them.
 const UNHANDLED_MAX_BYTES: usize = 4 << 20;
 
-/// How long the last packets of a link that ends may be on the way.
+/// How long a closing link waits for packets that are still in flight.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 const READ_CHUNK: usize = 64 * 1024;
 
-/// Largest field of a packet: what a client may send, the slack that Apache allows for what the
-/// server adds, and the names and numbers around it.
+/// Returns the maximum length of a field in a quorum packet: `jute.maxbuffer` for the client's data, as much again for
+/// what the server adds (as Apache allows), and 64 KiB for headers.
 pub(crate) fn field_len_max(jute_maxbuffer: usize) -> usize {
     jute_maxbuffer.saturating_mul(2).saturating_add(64 * 1024)
 }
 
-/// Largest field of a leader's packet: whatever the log can hold. Apache's leaders propose transactions of any size, and
-/// a learner that refused one could never join.
+/// Returns the maximum length of a field in a packet from the leader: at least the largest transaction that the log can
+/// hold. Apache leaders propose transactions of any size, and a learner that rejected one could never join.
 pub(crate) fn leader_field_len_max(jute_maxbuffer: usize) -> usize {
     field_len_max(jute_maxbuffer).max(TXN_LEN_MAX as usize)
 }
 
-/// The core hears this often of bytes whose packet is not whole yet: over a slow network, a long one takes
-/// longer than silence may last.
+/// Interval at which a link reports progress to the core during a long transfer. On a slow network, a large packet can
+/// take longer than the link's idle timeout.
 const BYTES_PAUSE: Duration = Duration::from_millis(200);
 
-/// The next packet of a link.
+/// Reads the next quorum packet from a connection.
 ///
 /// # Errors
-/// Why the link is over.
+/// Fails if the connection closes or the packet is malformed.
 async fn next_packet<R: AsyncRead + Unpin>(
     reader: &mut R,
     buf: &mut BytesMut,
@@ -69,11 +71,11 @@ async fn next_packet<R: AsyncRead + Unpin>(
     }
 }
 
-/// The way of one link's packets to the core.
+/// Flow control for the packets that one link sends to the core.
 struct Intake<'a> {
     link: LinkId,
     to_core: &'a mpsc::Sender<PeerMessage>,
-    /// Bytes of packets since the core was last known to have handled all.
+    /// Bytes of packets read since the core last confirmed that it had caught up.
     unhandled_bytes: usize,
 }
 
@@ -86,7 +88,7 @@ impl<'a> Intake<'a> {
         }
     }
 
-    /// Waits until the core has caught up, if it may be too far behind.
+    /// Once `UNHANDLED_MAX_BYTES` have been sent to the core, waits until the core has handled them all.
     async fn make_room(&mut self) -> Result<(), String> {
         if self.unhandled_bytes < UNHANDLED_MAX_BYTES {
             return Ok(());
@@ -104,10 +106,11 @@ impl<'a> Intake<'a> {
     }
 }
 
-/// The next packet of a link that the core knows: it hears of the bytes of a long one, too.
+/// Reads the next packet of an established link, with backpressure from the core. Reports progress to the core while a
+/// long packet is arriving.
 ///
 /// # Errors
-/// Why the link is over.
+/// Fails if the connection closes, the packet is malformed, or the server is shutting down.
 async fn next_of_link<R: AsyncRead + Unpin>(
     intake: &mut Intake<'_>,
     reader: &mut R,
@@ -134,9 +137,9 @@ async fn next_of_link<R: AsyncRead + Unpin>(
     }
 }
 
-/// Carries packets both ways and returns why that ended.
+/// Runs a link's read and write loops until one ends, and returns the reason.
 ///
-/// Where writing fails because the other side has closed, what it said before is still to be read.
+/// After a write error, reading continues briefly, to deliver the packets that the peer sent before it closed.
 async fn carry(
     read: impl Future<Output = String>,
     write: impl Future<Output = io::Result<String>>,
@@ -151,9 +154,8 @@ async fn carry(
     }
 }
 
-/// Closes a connection so that the other side gets all that was written: a socket that is dropped
-/// with something unread in it resets the connection, and with that what is on the way. `closing` gets how long
-/// that takes.
+/// Closes a connection gracefully: shuts down the write half, then discards input until EOF. Dropping a socket with
+/// unread data would send a TCP reset and lose the data in flight. Records the duration in `closing`.
 async fn part(
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
@@ -197,7 +199,7 @@ mod tests {
         let raw = packet.encode();
         let (to_core, mut heard) = mpsc::channel(1);
         let slowly = async {
-            // A byte now and then, until the core has heard of it.
+            // Send one byte at a time, slowly, until a progress report reaches the core's channel.
             let mut pause = Duration::from_millis(20);
             for byte in raw.chunks(1) {
                 writer.write_all(byte).await.unwrap();

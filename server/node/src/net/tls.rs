@@ -1,12 +1,13 @@
-//! TLS on the client port and between servers: key stores, client certificates, renewal without restart.
+//! TLS on the client port and between servers: key stores, client certificates, and certificate reloading without a
+//! restart.
 //!
 //! ```text
-//!   settings --> files (stores) --> context (one rustls configuration) --> Contexts (the present one)
-//!                  ^                                                         |
-//!                  +-- watch: looks again, replaces it when all is well      +--> accept, peers: handshakes
+//!   settings --> files (key and trust stores) --> TlsContext (rustls configs) --> ReloadableTls
+//!                  ^                                                                |
+//!                  +-- watch: polls, and swaps in a valid new context               +--> accept, peers: handshakes
 //! ```
-//! Sources: `NettyServerCnxnFactory`, `X509Util`, `FileKeyStoreLoader` and `X509AuthenticationProvider` of
-//! Apache ZooKeeper 3.9. Left out: BCFKS stores, OCSP, resumed sessions.
+//! Mirrors `NettyServerCnxnFactory`, `X509Util`, `FileKeyStoreLoader` and `X509AuthenticationProvider` of Apache
+//! ZooKeeper 3.9. Not supported: BCFKS stores, OCSP and session resumption.
 
 mod accept;
 mod algorithms;

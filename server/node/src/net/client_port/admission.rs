@@ -1,8 +1,8 @@
-//! What a request has to pass before the core sees it.
+//! Admission control: the limits that a client request must pass before it is sent to the core.
 //!
-//! The `request_throttle_*` keys mean what they mean to Apache ZooKeeper 3.9, but for
-//! `request_throttle_stall_time`: Apache looks that often whether there is room, and here the next in line is woken
-//! when there is.
+//! The `request_throttle_*` settings have the same meaning as in Apache ZooKeeper 3.9, except for
+//! `request_throttle_stall_time`: Apache polls for free capacity at that interval, whereas Quorate wakes the next
+//! waiter as soon as a permit is free.
 
 use std::time::Duration;
 
@@ -17,16 +17,17 @@ use crate::net::client_port::frames::Frames;
 use crate::net::client_port::large::Large;
 use crate::observability::metrics::Limit;
 
-/// How a request got through.
+/// The outcome for a request that passed the request throttle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Passed {
-    /// To be carried out.
+    /// The request was admitted in time and is executed.
     InTime,
-    /// It waited for longer than `throttled_op_wait_time`.
+    /// The request waited at the throttle for longer than `throttled_op_wait_time`.
     Late,
 }
 
-/// Waits until a request may go on; says why it is dropped, and its connection with it.
+/// Waits until the request limits admit a request. Fails if the request goes stale while it waits, in which case the
+/// caller closes the connection.
 pub(super) async fn admit<R: AsyncRead + Unpin>(
     frames: &mut Frames<'_, R>,
     client: &Client,
@@ -39,7 +40,7 @@ pub(super) async fn admit<R: AsyncRead + Unpin>(
     if !client.throttle.is_throttled() {
         return Ok(Passed::InTime);
     }
-    // Boxed, because it is rare, and each connection would carry its state.
+    // Boxed because throttling is rare, and inlining this future would enlarge the task of every connection.
     Box::pin(wait_at_throttle(frames, client, came)).await
 }
 
@@ -86,8 +87,7 @@ fn judge(waited: Duration, max: Option<Duration>) -> Passed {
     }
 }
 
-/// What the core gets instead of a request that is late; pings and the end of a session are
-/// carried out however late they are.
+/// Replaces a request that waited too long with `ClientFrame::Throttled`. Pings and `closeSession` are never replaced.
 pub(super) fn late(frame: ClientFrame) -> ClientFrame {
     match frame {
         ClientFrame::Request {

@@ -1,4 +1,4 @@
-//! One client connection: frames in, frames out.
+//! The task that serves one client connection: it reads requests, forwards them to the core, and writes replies.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,65 +29,65 @@ use crate::net::outbox::{DRAIN_MAX, Direct, Outbox, PlainWriter};
 use crate::observability::metrics::{Counter, Limit};
 use crate::observability::traces::Traced;
 
-/// Replies and events that may wait for one client, bytes. A reader this slow is better off with a
-/// new connection.
+/// Maximum bytes of replies and watch events queued for one client. A client that falls further behind is disconnected.
 pub(crate) const OUTBOX_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// How long a client may take to read the answer to a four-letter word.
+/// Timeout for writing the response to a four-letter word.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
-/// The driver's end of a connection.
+/// The state of a client connection, shared between its task and the driver that runs the core.
 #[derive(Debug)]
 pub struct Client {
-    /// What is to be written.
+    /// Replies and watch events waiting to be written to the socket.
     pub outbox: Outbox,
-    /// Requests under way.
+    /// Tracks and limits the connection's outstanding requests.
     pub throttle: RequestThrottle,
-    /// Remote address.
+    /// The client's remote address.
     pub address: SocketAddr,
-    /// What the transport proved beside the address.
+    /// Identities authenticated by the transport, such as the subject of a TLS client certificate. Excludes the `ip`
+    /// identity.
     pub identities: Vec<Id>,
-    /// The time-out of its session.
+    /// The requested session timeout, clamped to the server's minimum and maximum.
     pub session_timeout: Duration,
     /// Whether the connection is encrypted.
     pub secure: bool,
-    /// What is known about its requests.
+    /// Request and latency statistics of this connection.
     pub stats: ConnStats,
-    /// Frames received.
+    /// Number of frames received from the client.
     pub received: Counter,
-    /// Frames sent.
+    /// Number of frames sent to the client.
     pub sent: Counter,
 }
 
-/// From a connection to the driver.
+/// A message from a client connection's task to the driver that runs the core.
 #[derive(Debug)]
 pub enum ClientMessage {
-    /// The first frame.
+    /// A client sent its connect request, the first frame of a connection.
     Connect {
-        /// A new number.
+        /// The id assigned to the new connection.
         conn: ConnId,
-        /// How to answer.
+        /// The connection's shared state, including the outbox for replies.
         client: Arc<Client>,
-        /// What it asks.
+        /// The decoded request to create or resume a session.
         request: ConnectRequest,
     },
-    /// A later frame.
+    /// A client sent a frame after its connect request.
     Frame {
-        /// The connection that it came on.
+        /// The connection that received the frame.
         conn: ConnId,
         /// The decoded frame.
         frame: ClientFrame,
-        /// When, since the start of the process.
+        /// When the frame was admitted for delivery to the driver, as time since process start.
         sent: Duration,
     },
-    /// The socket is gone.
+    /// A client connection has closed.
     Closed {
-        /// The connection that it belonged to.
+        /// The connection that closed.
         conn: ConnId,
     },
 }
 
-/// Serves a connection until it ends; returns why it did.
+/// Serves a client's TCP connection until it closes, and returns the reason.
 pub(super) async fn serve(
     port: &Arc<ClientPort>,
     stream: TcpStream,
@@ -137,8 +137,8 @@ pub(super) async fn serve(
     }
 }
 
-/// Serves a client within the process as if `identities` were proven, and whatever the throttle of new
-/// connections; returns why it ended.
+/// Serves an in-process client until it disconnects, and returns the reason. The client is treated as authenticated
+/// with `identities` and bypasses the connection rate limit.
 pub(super) async fn serve_within(
     port: &Arc<ClientPort>,
     stream: DuplexStream,
@@ -158,16 +158,16 @@ pub(super) async fn serve_within(
     converse(port, reader, writer, who).await
 }
 
-/// The other end of a connection.
+/// Properties of an accepted client connection that are known before its first frame.
 struct Who {
     direct: Direct,
     address: SocketAddr,
     secure: bool,
     identities: Vec<Id>,
-    /// When its first frame must be there.
+    /// Deadline for receiving the client's first frame.
     deadline: Instant,
-    /// What it takes of the limits of a listener; `None`: neither those nor the throttle of new connections are for
-    /// it.
+    /// The connection's permit under the listener's limits. `None` for an in-process client, which is exempt from those
+    /// limits and from the connection rate limit.
     place: Option<Place>,
 }
 
@@ -225,7 +225,7 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     )
     .await;
     port.context.client_closed(conn);
-    // A driver that is gone takes the process with it.
+    // The channel to the driver closes only when the process is exiting.
     let Ok(place) = port.to_core.reserve().await else {
         return why.and("shutting down");
     };
@@ -249,9 +249,9 @@ async fn answer_word<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     drop(visit);
     let written = timeout(ANSWER_MAX, writer.write_all(answer.as_bytes())).await;
     let written = matches!(written, Ok(Ok(())));
-    // Who sees the end of the connection may count on its place.
+    // Release the connection permit before closing the socket, so that a client that sees EOF can reconnect at once.
     drop(who.place);
-    // The socket is closed either way; the client has gone when this fails.
+    // The socket is closed either way. A failed write or shutdown means that the client has gone.
     let ended = written && matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(())));
     if ended {
         return Ending::Usual(format!("answered {word}"));
@@ -286,21 +286,22 @@ async fn session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     }
     let why = tokio::select! {
         why = read_frames(frames, conn, client) => why,
-        // Whoever ended it has logged why.
+        // Whichever component closed the outbox has already logged the reason.
         done = client.outbox.drain_to(&mut writer) => Ending::Usual(done.unwrap_or_else(|e| e.to_string())),
     };
-    // Until the core hears of it, answers may still come.
+    // The core may queue more replies until it learns that the connection has closed. Discard them.
     client.outbox.discard(why.to_string());
     drop(place);
-    // Nothing is left to be done when the peer has gone already. One that does not read may be sent no end of
-    // a TLS connection either.
+    // Shutdown fails if the client has already gone. It needs a timeout because sending the TLS `close_notify` blocks
+    // if the client does not read.
     if !matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(()))) {
         return why.and("reset");
     }
     why
 }
 
-/// What follows `stmk`; `None` for other words, and when it does not come.
+/// Reads the 8-byte trace mask that follows `stmk`. Returns `None` for other four-letter words, or if the mask does not
+/// arrive by `deadline`.
 async fn mask<R: AsyncRead + Unpin>(
     frames: &mut Frames<'_, R>,
     word: &str,
@@ -335,7 +336,8 @@ async fn first_frame<R: AsyncRead + Unpin>(
         }
         let head = frames.head();
         let taken = frames.take(0);
-        // What is too long for a request may be none at all.
+        // An invalid length prefix may mean that the client speaks another protocol, such as TLS or HTTP. Report that
+        // instead.
         let taken = taken.map_err(|why| head.and_then(other_protocol).unwrap_or(why));
         if let Some(frame) = taken? {
             return Ok(First::Connect(frame));
@@ -360,10 +362,11 @@ async fn read_frames<R: AsyncRead + Unpin>(
 ) -> Ending {
     let port = frames.port;
     let limits = &port.context.settings.limits;
-    // The guard on nested fields allows what the server itself may have stored.
+    // Limit fields inside a request to `jute.maxbuffer` plus the extra allowance, to accept any value that the server
+    // may have stored.
     let field_len_max = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
     let mut login = Exchange::default();
-    // Replies to shared reads leave together, and before this task waits for anything.
+    // Replies to reads that this task answers itself are batched, and flushed before the task waits for anything.
     let mut has_replies = false;
     loop {
         let frame = match frames.next(RequestHeader::LEN).await {
@@ -388,7 +391,7 @@ async fn read_frames<R: AsyncRead + Unpin>(
             client.outbox.write_here();
         }
         if is_answered {
-            // Other connections of this thread get their turn.
+            // Yield periodically, so that the other connections on this thread are not starved.
             consume_budget().await;
             continue;
         }

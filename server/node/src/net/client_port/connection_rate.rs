@@ -1,26 +1,25 @@
-//! How many clients may ask for a session per time (`connection_throttle_*`).
+//! Rate limit for connect requests (`connection_throttle_*`): a token bucket with adaptive random drops.
 //!
-//! After a failure all clients come back at once. A bucket of tokens lets a burst of them in, and from then on as
-//! many as are filled in again. Those who come right after a refill would get all of it, always the same ones; so
-//! while the rush lasts a growing part is refused at random (`connection_throttle_freeze_time`), which gives the
-//! others their turn.
+//! After a failure, all clients reconnect at once. The bucket admits an initial burst, and then as many clients as it
+//! is refilled with. The same clients, those that arrive just after a refill, would always get the tokens. So while the
+//! overload lasts, a growing fraction of requests is dropped at random (`connection_throttle_freeze_time`).
 //!
-//! What is decided depends on nothing but the time and the draw that the caller brings.
+//! The limiter is deterministic: the caller supplies the time and the random number.
 
 use crate::config::{ConnectionThrottle, SessionWeights};
 
-/// What a client asks for.
+/// The kind of session that a connect request asks for, which determines its cost in tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wants {
-    /// A session that the whole ensemble will know.
+    /// A new global session, replicated to the whole ensemble.
     Global,
-    /// One that only this server will know.
+    /// A new local session, known only to this server.
     Local,
-    /// The one that it has.
+    /// Reconnection to an existing session.
     Renewal,
 }
 
-/// The limit on new connections; without `connection_throttle_tokens` there is none.
+/// Rate limiter for connect requests. Admits everything if `connection_throttle_tokens` is not set.
 #[derive(Debug)]
 pub(super) struct ConnectionRate(Option<Limited>);
 
@@ -32,10 +31,10 @@ struct Limited {
 }
 
 impl ConnectionRate {
-    /// The limit that `rules` set, with a full bucket at `now_ms`.
+    /// Creates a limiter from `rules`, with a full token bucket at `now_ms`.
     pub(super) fn new(rules: &ConnectionThrottle, now_ms: u64) -> Self {
         Self(rules.tokens.map(|tokens| {
-            // The keys count new global sessions, whatever these weigh.
+            // The configured token counts are in units of new global sessions, so scale them by that weight.
             let unit = rules.weights.map_or(1, |weights| weights.global);
             let size = tokens.saturating_mul(unit);
             Limited {
@@ -57,7 +56,8 @@ impl ConnectionRate {
         }))
     }
 
-    /// Whether a client that comes at `now_ms` may go on; `draw` is a random number from 0 to below 1.
+    /// Decides whether to admit a connect request at `now_ms`, and takes its tokens if so. `draw` is a random number in
+    /// `[0, 1)`.
     pub(super) fn admits(&mut self, wants: Wants, now_ms: u64, draw: f64) -> bool {
         let Some(limited) = &mut self.0 else {
             return true;
@@ -78,12 +78,12 @@ impl ConnectionRate {
         limited.bucket.take(price)
     }
 
-    /// Tokens that are missing in the bucket.
+    /// Returns the token deficit: the bucket's capacity minus its available tokens.
     pub(super) fn tokens_missing(&self) -> u64 {
         self.0.as_ref().map_or(0, |limited| limited.bucket.taken)
     }
 
-    /// How many of a million clients are refused at random.
+    /// Returns the current probability of dropping a connect request at random, in millionths.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -98,12 +98,12 @@ impl ConnectionRate {
     }
 }
 
-/// Tokens, of which some are taken.
+/// A token bucket that is refilled at a fixed interval.
 #[derive(Debug)]
 struct Bucket {
     size: u64,
     taken: u64,
-    /// What each refill brings back.
+    /// Number of tokens added by each refill.
     refill: u64,
     refills: Every,
 }
@@ -118,7 +118,7 @@ impl Bucket {
         self.size - self.taken
     }
 
-    /// Takes `price` tokens, or none if there are fewer.
+    /// Takes `price` tokens. Returns false and takes none if too few are available.
     fn take(&mut self, price: u64) -> bool {
         let is_enough = price <= self.left();
         if is_enough {
@@ -128,27 +128,28 @@ impl Bucket {
     }
 }
 
-/// The share of clients that is refused at random.
+/// The adaptive probability with which connect requests are dropped at random.
 #[derive(Debug)]
 struct Refusals {
-    /// From 0 to 1.
+    /// The drop probability, from 0 to 1.
     share: f64,
     checks: Every,
     rise: f64,
     fall: f64,
-    /// With more tokens than this left, the rush is over.
+    /// The drop probability decreases while more than this many tokens are available.
     relaxed_above: u64,
 }
 
 impl Refusals {
-    /// Follows what the bucket is like when somebody comes who needs `price` tokens.
+    /// Adjusts the drop probability, at most once per check interval, for a request that costs `price` tokens when
+    /// `left` are available.
     fn adapt(&mut self, left: u64, price: u64, now_ms: u64) {
         let checks = self.checks.since_last(now_ms);
         if checks == 0 {
             return;
         }
         let change = if left < price {
-            // Times at which nobody came were no rush.
+            // Increase by one step only: intervals in which no request arrived were not overloaded.
             self.rise
         } else if left > self.relaxed_above {
             -self.fall * as_f64(checks)
@@ -159,16 +160,16 @@ impl Refusals {
     }
 }
 
-/// Something that is due again and again.
+/// A fixed-period timer that counts how many periods have elapsed.
 #[derive(Debug)]
 struct Every {
     period_ms: u64,
-    /// When it was due last.
+    /// Time of the most recent tick that was counted.
     last_ms: u64,
 }
 
 impl Every {
-    /// Due for the first time a period after `now_ms`.
+    /// Creates a timer whose first tick is one period after `now_ms`.
     fn new(period_ms: u64, now_ms: u64) -> Self {
         Self {
             period_ms: period_ms.max(1),
@@ -176,7 +177,7 @@ impl Every {
         }
     }
 
-    /// How often it has been due since this was asked last.
+    /// Returns the number of ticks since the previous call.
     fn since_last(&mut self, now_ms: u64) -> u64 {
         let times = now_ms.saturating_sub(self.last_ms) / self.period_ms;
         self.last_ms += times * self.period_ms;
@@ -205,7 +206,7 @@ fn part(tokens: u64, ratio: f64) -> u64 {
 mod tests {
     use super::*;
 
-    /// Three tokens, of which one comes back every 10 ms.
+    /// Settings for a bucket of three tokens that regains one every 10 ms.
     fn rules() -> ConnectionThrottle {
         ConnectionThrottle {
             tokens: Some(3),
@@ -219,7 +220,7 @@ mod tests {
         }
     }
 
-    /// How many of 100 that come at `now_ms` go on, with draws spread evenly.
+    /// Sends 100 connect requests at `now_ms`, with evenly spaced random draws, and returns how many are admitted.
     fn admitted(rate: &mut ConnectionRate, wants: Wants, now_ms: u64) -> usize {
         let draws = (0..100_u32).map(|n| f64::from(n) / 100.0);
         draws
@@ -236,7 +237,7 @@ mod tests {
             (1_010, 1),
             (1_029, 1),
             (1_030, 1),
-            // However long nobody came, there are never more than three.
+            // Even after a long idle period, the bucket holds at most three tokens.
             (900_000, 3),
         ] {
             let n = admitted(&mut rate, Wants::Global, now_ms);
@@ -304,7 +305,8 @@ mod tests {
         assert_eq!(refused(100, 100), 250_000);
         assert_eq!(refused(199, 100), 250_000, "one step for each check");
         assert_eq!(refused(500, 100), 500_000, "nobody came at the others");
-        // The bucket is full again, which counts for all five checks since then.
+        // The bucket is full again, so the drop probability decreases by one step for each of the five elapsed
+        // intervals.
         assert_eq!(refused(1_000, 100), 0);
         assert_eq!(refused(1_100, 600), 0);
         assert_eq!(refused(1_200, 1_000), 0, "less than half is left");

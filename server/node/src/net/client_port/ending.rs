@@ -1,8 +1,8 @@
-//! Why the connection of a client ends, and what the log says of it.
+//! The reasons why a client connection closes, and how they are logged.
 //!
-//! Nobody looks for a client that left as it wished. Whoever was turned away or closed is looked for, in the log of
-//! the server: there is one line with its address, the reason, and the key that changes it. Clients come back at
-//! once, so the lines are summed up.
+//! Normal disconnects are logged at debug level. When the server rejects or closes a connection, it logs one line with
+//! the client's address, the reason, and the setting that controls it. Clients reconnect at once, so repeated lines are
+//! aggregated.
 
 use std::fmt::{self, Display, Formatter};
 use std::net::SocketAddr;
@@ -14,18 +14,18 @@ use crate::observability::repeated::Repeated;
 
 static CLOSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("clients disconnected"));
 
-/// Tells that this server closes the connection of a client. Only tasks of the runtime may call this.
+/// Logs that the server is closing a client's connection. Must be called from within the Tokio runtime.
 pub(crate) fn tell_closed(address: SocketAddr, why: impl Display) {
     let line = format_args!("client {address} is disconnected: {why}");
     CLOSED.info(Some(address.ip()), line);
 }
 
-/// Why a connection ends.
+/// The reason why a client connection closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// The client is gone or has what it wanted, or the log tells the reason already.
+    /// The client disconnected or was served completely, or the reason has already been logged. Logged at debug level.
     Usual(String),
-    /// This server closes it.
+    /// The server closed the connection. Logged at info level.
     Closed(String),
 }
 
@@ -38,7 +38,7 @@ impl Ending {
         Self::Closed(why.into())
     }
 
-    /// The same, with what happened on the way.
+    /// Appends `what` to the text of the close reason.
     pub(super) fn and(self, what: &str) -> Self {
         match self {
             Self::Usual(why) => Self::Usual(format!("{why}; {what}")),
@@ -46,7 +46,7 @@ impl Ending {
         }
     }
 
-    /// Tells it to the log.
+    /// Logs the close reason for the client at `address`.
     pub(super) fn tell(&self, address: SocketAddr) {
         match self {
             Self::Usual(why) => debug!("client {address}: {why}"),
@@ -62,7 +62,8 @@ impl Display for Ending {
     }
 }
 
-/// What a connection speaks instead, going by its first bytes, which are no length that there may be.
+/// Recognizes TLS or a text protocol from the first four bytes of a connection, which were not a valid frame length,
+/// and returns a close reason that explains the mistake.
 pub(super) fn other_protocol(head: [u8; 4]) -> Option<Ending> {
     if matches!(head, [0x16, 3, ..]) {
         let why = "it uses TLS on a port without TLS (secureClientPort, client.portUnification)";

@@ -1,6 +1,6 @@
-//! Four-letter words on the client port: monitoring that people have used for fifteen years.
+//! The four-letter words (`ruok`, `stat`, `mntr`, ...): ZooKeeper's plain-text monitoring commands on the client port.
 //!
-//! The answers have the form in which Apache ZooKeeper 3.9 was seen to give them, since scripts read them.
+//! Scripts parse the responses, so their format matches the observed output of Apache ZooKeeper 3.9.
 
 mod lists;
 mod server;
@@ -16,31 +16,31 @@ pub(crate) use crate::observability::version::version;
 pub(crate) use lists::by_path;
 pub(crate) use server::{conf_port, directory_sizes, environment};
 
-/// The telnet sequence that stands for an interrupt, and how Apache calls it; where it is allowed, the
-/// connection closes without a word.
+/// The telnet interrupt sequence, and Apache's command name for it. If it is whitelisted, the connection closes without
+/// a response.
 pub(super) const TELNET_CLOSE: ([u8; 4], &str) = ([0xff, 0xf4, 0xff, 0xfd], "telnet close");
 
-/// The word that carries an argument.
+/// The only four-letter word that takes an argument: an 8-byte trace mask.
 pub(super) const SET_TRACE_MASK: &str = "stmk";
 
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-/// The word that the first four bytes are, if any.
+/// Returns the four-letter word that matches a connection's first four bytes, if any.
 pub(super) fn known(head: [u8; 4]) -> Option<&'static str> {
     let mut names = WORDS.iter().map(|word| word.name);
     names.find(|name| name.as_bytes() == head)
 }
 
-/// Who asks, and with what.
+/// The sender and the argument of a four-letter word.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Asker {
-    /// Remote address.
+    /// The client's remote address.
     pub(super) address: SocketAddr,
-    /// What follows `stmk`.
+    /// The trace mask argument of `stmk`. `None` for other words.
     pub(super) mask: Option<i64>,
 }
 
-/// The whole answer to a known word.
+/// Executes a four-letter word and returns the complete response text.
 pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: Asker) -> String {
     if !allows(context, word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");

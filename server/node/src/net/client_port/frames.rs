@@ -1,4 +1,4 @@
-//! Frames as they come from a client's socket.
+//! Reads length-prefixed frames from a client's socket, and enforces the limits on request size and memory.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -12,34 +12,34 @@ use crate::net::client_port::large::{self, Large, Room, Share};
 use crate::net::client_port::listener::ClientPort;
 use crate::observability::metrics::Limit;
 
-/// What one read may bring at once, bytes.
+/// Buffer space reserved for one socket read, in bytes.
 const READ_CHUNK: usize = 8 * 1024;
 
-/// From this length on the buffer that a frame came in becomes the frame's own, bytes. What it has too much is
-/// little beside that.
+/// Frames of at least this many bytes are split off the read buffer instead of copied. At this size, the spare capacity
+/// that they retain is negligible.
 const OWN_BUFFER_BYTES: usize = 256 * 1024;
 
-/// A buffer in which a frame of this length was is not kept for the next one, bytes.
+/// After a frame of at least this many bytes, the read buffer is reallocated to release its capacity.
 const KEPT_BUFFER_BYTES: usize = 32 * 1024;
 
-/// What is read ahead while a request waits, bytes: enough to see that the client has gone.
+/// Maximum bytes to read ahead while a request is throttled, in order to detect that the client has disconnected.
 const AHEAD_MAX: usize = 64 * 1024;
 
-/// One frame, without its length.
+/// A frame received from a client, without its length prefix.
 pub(super) struct Frame {
     pub(super) payload: Bytes,
-    /// Its share in the sum of large requests, when it is one.
+    /// The permits that the request holds because of its size. `None` for a small request.
     pub(super) large: Option<Large>,
 }
 
-/// The reading end of a connection.
+/// Buffers the read half of a client connection and splits the bytes into frames.
 pub(super) struct Frames<'a, R> {
     pub(super) port: &'a ClientPort,
     reader: R,
     buf: BytesMut,
-    /// The share of the frame that is coming in, in the sum of large requests.
+    /// The incoming frame's reservation against `largeRequestMaxBytes`.
     share: Option<Share>,
-    /// And its room among the long ones.
+    /// The incoming frame's reservation in the memory budget for requests.
     room: Option<Room>,
 }
 
@@ -54,34 +54,35 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }
     }
 
-    /// The first four bytes that are not taken yet.
+    /// Returns the first four buffered bytes without consuming them.
     pub(super) fn head(&self) -> Option<[u8; 4]> {
         self.buf.first_chunk().copied()
     }
 
-    /// The eight bytes behind those, as `stmk` has them.
+    /// Returns the eight buffered bytes after the first four, which hold the argument of `stmk`.
     pub(super) fn after_head(&self) -> Option<[u8; 8]> {
         self.buf.get(4..)?.first_chunk().copied()
     }
 
-    /// Length and operation of the frame that is coming in, once they are there.
+    /// Returns the length and opcode of the incoming frame, once its header is buffered.
     fn announced(&self) -> Option<(usize, i32)> {
         let len = i32::from_be_bytes(self.head()?);
         let op = i32::from_be_bytes(*self.buf.get(8..)?.first_chunk()?);
         Some((usize::try_from(len).ok()?, op))
     }
 
-    /// Whether [`Frames::next`] has a frame without waiting.
+    /// Whether a complete frame is buffered that needs no memory permit, so that `next` returns without waiting.
     pub(super) fn has_short_frame(&self) -> bool {
         self.announced().is_some_and(|(len, op)| {
             4 + len <= self.buf.len() && large::is_short(large::weight(len, op))
         })
     }
 
-    /// Takes a frame of at least `min` bytes, if a whole one is there.
+    /// Removes the next frame from the buffer if it is complete. Fails if it is shorter than `min` bytes or exceeds a
+    /// size limit.
     ///
-    /// It comes in an allocation of its own: parts of it may be kept for years as a node's data, and
-    /// must not keep a whole read buffer with them.
+    /// The payload gets its own allocation: parts of it may be stored indefinitely as znode data, and must not keep a
+    /// whole read buffer alive.
     pub(super) fn take(&mut self, min: usize) -> Result<Option<Frame>, Ending> {
         let max = self.port.context.settings.limits.jute_maxbuffer;
         let len = self.head().map(i32::from_be_bytes);
@@ -130,19 +131,19 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }))
     }
 
-    /// Waits until there is room for the frame that is coming in; gives how much to read, bytes.
+    /// Waits for a memory permit if the incoming frame needs one. Returns the number of bytes to read next.
     async fn make_room(&mut self) -> usize {
         let context = &self.port.context;
         let Some((len, op)) = self.announced() else {
             return READ_CHUNK;
         };
-        // One that is too long is refused as soon as somebody looks.
+        // A frame that exceeds `jute.maxbuffer` gets no permit, because `take` rejects it.
         if self.room.is_none() && len <= context.settings.limits.jute_maxbuffer {
             let limits = &context.metrics.limits;
             let weight = large::weight(len, op);
             self.room = context.long_requests.enter(weight, limits).await;
         }
-        // The buffer of a long one is made once, and as large as it has to be.
+        // Once a frame has a memory permit, grow the buffer to the frame's full size in one allocation.
         let missing = (4 + len).saturating_sub(self.buf.len());
         if self.room.is_some() && missing > 0 {
             missing
@@ -151,14 +152,14 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }
     }
 
-    /// Reads some more bytes; says why there are none.
+    /// Reads more bytes from the socket into the buffer. Fails on EOF or an I/O error.
     pub(super) async fn more(&mut self) -> Result<(), Ending> {
         let wanted = self.make_room().await;
         let read = poll_fn(|cx| {
             self.buf.reserve(wanted);
             let read = pin!(self.reader.read_buf(&mut self.buf)).poll(cx);
             if read.is_pending() && self.buf.is_empty() {
-                // An idle connection has no buffer.
+                // Free the buffer while the connection is idle.
                 self.buf = BytesMut::new();
             }
             read
@@ -173,7 +174,8 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }
     }
 
-    /// Waits for the next frame of at least `min` bytes; says why there is none.
+    /// Waits for the next frame, which must have at least `min` bytes. Fails if the frame is invalid or the connection
+    /// closes.
     pub(super) async fn next(&mut self, min: usize) -> Result<Frame, Ending> {
         loop {
             self.make_room().await;
@@ -184,7 +186,8 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }
     }
 
-    /// Ends when the client is gone, and says how. Reads ahead a little, to see it.
+    /// Resolves when the client disconnects. Detects this by reading ahead, and never resolves once `AHEAD_MAX` bytes
+    /// are buffered.
     pub(super) async fn gone(&mut self) -> Ending {
         while self.buf.len() < AHEAD_MAX {
             if let Err(why) = self.more().await {

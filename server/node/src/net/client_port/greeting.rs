@@ -1,4 +1,4 @@
-//! The first bytes of a connection: plain or TLS, a four-letter word or a session.
+//! Detects whether a new client connection uses plaintext or TLS, and performs the TLS handshake.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
@@ -15,27 +15,27 @@ use crate::observability::repeated::Repeated;
 
 static REFUSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("TLS clients refused"));
 
-/// What clients may speak on a port.
+/// The transports that a client listener accepts.
 #[derive(Debug, Clone)]
 pub enum Speaks {
-    /// Nothing but plain connections (`clientPort`).
+    /// Plaintext only (`clientPort`).
     Plain,
-    /// Nothing but TLS (`secureClientPort`).
+    /// TLS only (`secureClientPort`).
     Tls(Arc<TlsAcceptor>),
-    /// Both (`client.portUnification`).
+    /// Plaintext and TLS on the same port (`client.portUnification`).
     Both(Arc<TlsAcceptor>),
 }
 
-/// A connection that is ready for its first frame.
+/// A client connection whose transport is established, ready for its first frame.
 pub(super) enum Greeted {
-    /// As it came.
+    /// A plaintext connection.
     Plain(TcpStream),
-    /// After the handshake.
+    /// A TLS connection that has completed its handshake.
     Tls(Box<Accepted>),
 }
 
 impl Greeted {
-    /// What the transport proved.
+    /// Returns the identities authenticated by the TLS handshake. Empty for plaintext.
     pub(super) fn identities(&self) -> Vec<Id> {
         match self {
             Self::Plain(_) => Vec::new(),
@@ -44,7 +44,8 @@ impl Greeted {
     }
 }
 
-/// Finds out what the client speaks and does the handshake where it is TLS; returns why not.
+/// Detects plaintext or TLS from the client's first byte, and performs the handshake for TLS. Fails if the listener
+/// does not allow the transport, the handshake fails, or nothing arrives by `deadline`.
 pub(super) async fn greet(
     port: &ClientPort,
     speaks: &Speaks,

@@ -1,5 +1,5 @@
-//! A client within the process: what the admin port asks for goes the way of any client's request, and
-//! needs neither a listener, nor a place among the connections, nor a password.
+//! An in-process ZooKeeper client for the admin port. Its requests take the same path as any client's, but it needs no
+//! listener, connection permit or password.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -18,39 +18,39 @@ use zk_wire::{Id, Xid, Zxid};
 use super::connection;
 use super::listener::ClientPort;
 
-/// Bound of the whole conversation.
+/// Total timeout for opening a session and executing a reconfiguration.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
-/// Bound of its end: a session that is not closed ends by its time-out.
+/// Timeout for closing the session. A session that is not closed expires on its own.
 const CLOSE_MAX: Duration = Duration::from_secs(2);
 
-/// Wanted session time-out, ms.
+/// Session timeout that the in-process client requests, in milliseconds.
 const SESSION_MS: i32 = 30_000;
 
-/// Bytes that may be under way in each direction.
+/// Capacity of the in-memory pipe in each direction, in bytes.
 const PIPE_LEN: usize = 64 * 1024;
 
-/// Longest config that is taken, bytes: a few lines a server.
+/// Maximum size in bytes of the reply to a reconfiguration, which holds a few lines per server.
 const CONFIG_LEN_MAX: usize = 4 << 20;
 
-/// No change, or none that is known.
+/// A reconfiguration failed, or its outcome is unknown.
 #[derive(Debug, Error)]
 pub enum InProcessError {
-    /// The server refuses.
+    /// The server rejected the request with this ZooKeeper error code.
     #[error("error {0} of the client protocol")]
     Code(i32),
-    /// It did not come to the request.
+    /// No session could be opened, so the request was never sent.
     #[error("{0}; the members were not changed")]
     NotAsked(String),
-    /// The request is with the server.
+    /// The request was sent but no valid reply arrived, so it may or may not have been applied.
     #[error("{0}; it is unknown whether the members were changed: see config in /v1/status")]
     Unknown(String),
 }
 
-/// Changes the members with all rights; gives the new config's text.
+/// Reconfigures the ensemble as superuser, and returns the text of the new configuration.
 ///
 /// # Errors
-/// See [`InProcessError`].
+/// Fails if no session can be opened, the server rejects the change, or the outcome is unknown.
 pub async fn change_members(
     port: &Arc<ClientPort>,
     change: ReconfigRequest,
@@ -79,7 +79,7 @@ pub async fn change_members(
     }
 }
 
-/// Super, and something of each scheme without which no client is served.
+/// Returns the `super` identity, plus a placeholder identity for each authentication scheme that the server enforces.
 pub(super) fn all_rights(port: &ClientPort) -> Vec<Id> {
     let required = port.context.settings.auth.enforced_schemes.iter();
     let required = required.map(|scheme| Id::new(scheme, "admin"));
@@ -88,7 +88,7 @@ pub(super) fn all_rights(port: &ClientPort) -> Vec<Id> {
         .collect()
 }
 
-/// The client's end of a connection within the process.
+/// The client side of an in-process connection to this server.
 pub(super) struct Link {
     stream: DuplexStream,
     unread: BytesMut,
@@ -96,8 +96,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Opens a connection as `identities` from `address`, whose first frame must be there by `deadline`;
-    /// longer answers than `frame_len_max` bytes are an error.
+    /// Opens an in-process connection that appears to come from `address`, authenticated as `identities`. The connect
+    /// request must be sent by `deadline`. Replies longer than `frame_len_max` bytes are an error.
     pub(super) fn begin(
         port: &Arc<ClientPort>,
         address: SocketAddr,
@@ -119,7 +119,7 @@ impl Link {
         }
     }
 
-    /// Begins a session.
+    /// Opens a new session.
     pub(super) async fn connect(&mut self) -> Result<(), String> {
         let request = ConnectRequest {
             last_zxid_seen: Zxid::ZERO,
@@ -136,7 +136,7 @@ impl Link {
         Err("the server refused to open a session".into())
     }
 
-    /// Asks, and waits for the answer: its code and the rest of it.
+    /// Sends a request and waits for its reply. Returns the reply's error code and body.
     pub(super) async fn ask(
         &mut self,
         xid: Xid,
@@ -152,7 +152,7 @@ impl Link {
         }
     }
 
-    /// Ends the session; what was answered is there whether or not it ends in order.
+    /// Closes the session on a best-effort basis. A failure does not affect the requests that were already answered.
     pub(super) async fn close(&mut self, xid: Xid) {
         if let Ok(Err(why)) = timeout(CLOSE_MAX, self.ask(xid, &Request::CloseSession)).await {
             tracing::debug!("closing the internal client's session failed: {why}");

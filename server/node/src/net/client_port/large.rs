@@ -1,12 +1,11 @@
-//! How many bytes of large requests may be under way at once.
+//! Two limits on the total size of large client requests in flight.
 //!
-//! `largeRequestThreshold` and `largeRequestMaxBytes` mean what they mean to Apache ZooKeeper 3.9, which counts
-//! a request once it is complete. Here it counts from its length on, so that the memory of half-received ones has
-//! the same bound.
+//! `LargeRequestTracker` implements `largeRequestThreshold` and `largeRequestMaxBytes` of Apache ZooKeeper 3.9. It is
+//! off by default, and rejects requests over the limit. Apache counts a request once it is complete. Quorate counts it
+//! as soon as its length prefix arrives, so that partially received requests are limited too.
 //!
-//! Those settings are off by default, and refuse. Whatever they say, long requests share a part of the memory,
-//! in which each waits for its turn before more of it is read. Who sends the half of one and no more keeps its
-//! place until its session is over.
+//! `RequestMemoryBudget` always applies, and uses backpressure: the rest of a large request is not read until memory is
+//! available for it. A client that sends only part of a request holds its permit until its session ends.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -16,11 +15,11 @@ use zk_wire::client::OpCode;
 use crate::config::LargeRequests;
 use crate::observability::metrics::{ByKind, Limit};
 
-/// How many times as large as on the wire the lists of some requests are in memory: five bytes may become a path of
-/// its own.
+/// Estimated ratio of decoded size to wire size for requests that contain lists, where five bytes can become a
+/// separately allocated path.
 const LISTS_GROW: usize = 8;
 
-/// What a request of this length takes, bytes.
+/// Estimates the memory in bytes that a request with wire length `len` and opcode `op` needs once decoded.
 pub(super) fn weight(len: usize, op: i32) -> usize {
     let has_lists = matches!(
         OpCode::from_wire(op),
@@ -29,18 +28,19 @@ pub(super) fn weight(len: usize, op: i32) -> usize {
     len.saturating_mul(if has_lists { LISTS_GROW } else { 1 })
 }
 
-/// Requests that take no more than this never wait, bytes: there are only so many of them under way.
+/// Requests whose estimated memory is at most this many bytes bypass the memory budget. The limits on outstanding
+/// requests already cap their total.
 const SHORT_MAX_BYTES: usize = 32 * 1024;
 
-/// Whether a request of this weight never waits for room.
+/// Whether a request with an estimated memory of `weight` bytes bypasses the memory budget.
 pub(super) fn is_short(weight: usize) -> bool {
     weight <= SHORT_MAX_BYTES
 }
 
-/// Unit in which room is given.
+/// Bytes of the memory budget that one semaphore permit represents.
 const UNIT_BYTES: usize = 1024;
 
-/// Room for the long requests of all clients.
+/// The memory budget that the large requests of all clients share.
 #[derive(Debug)]
 pub struct LongRequests {
     units: Arc<Semaphore>,
@@ -48,7 +48,7 @@ pub struct LongRequests {
 }
 
 impl LongRequests {
-    /// Room for `bytes`.
+    /// Creates a memory budget of `bytes`.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
         let units = u32::try_from(bytes / UNIT_BYTES as u64).unwrap_or(u32::MAX);
@@ -60,8 +60,8 @@ impl LongRequests {
         }
     }
 
-    /// Waits for room for a request that takes `weight` bytes; not where that is little. One that takes more than
-    /// all the room there is waits until it is alone.
+    /// Waits until `weight` bytes of the budget are free, and reserves them. Returns `None` at once for a small
+    /// request. A request larger than the whole budget waits until it can reserve all of it.
     pub(super) async fn enter(&self, weight: usize, reached: &ByKind<Limit>) -> Option<Room> {
         if is_short(weight) {
             return None;
@@ -72,26 +72,26 @@ impl LongRequests {
             return Some(Room { _units: room });
         }
         reached.count(Limit::OutstandingRequests);
-        // The semaphore is never closed.
+        // Acquiring cannot fail, because the semaphore is never closed.
         let room = self.units.clone().acquire_many_owned(units).await.ok()?;
         Some(Room { _units: room })
     }
 }
 
-/// Room of one request; free again when dropped.
+/// One request's reservation in the `RequestMemoryBudget`, released on drop.
 #[derive(Debug)]
 pub(super) struct Room {
     _units: OwnedSemaphorePermit,
 }
 
-/// The sum of them.
+/// Tracks the total bytes of large requests in flight, and enforces `largeRequestMaxBytes`.
 #[derive(Debug)]
 pub(super) struct LargeSum {
     rules: LargeRequests,
     bytes: Mutex<u64>,
 }
 
-/// What a request takes of both; free again when dropped.
+/// A request's reservations against `largeRequestMaxBytes` and in the memory budget, released on drop.
 #[derive(Debug)]
 pub(super) struct Large {
     _share: Option<Share>,
@@ -99,7 +99,7 @@ pub(super) struct Large {
 }
 
 impl Large {
-    /// `None` for a request that takes nothing.
+    /// Combines a request's two optional permits. Returns `None` if it holds neither.
     pub(super) fn of(share: Option<Share>, room: Option<Room>) -> Option<Self> {
         let is_large = share.is_some() || room.is_some();
         is_large.then_some(Self {
@@ -109,14 +109,14 @@ impl Large {
     }
 }
 
-/// One large request; it stops counting when dropped.
+/// One request's reservation against `largeRequestMaxBytes`, released on drop.
 #[derive(Debug)]
 pub(super) struct Share {
     sum: Arc<LargeSum>,
     len: u64,
 }
 
-/// There is no room for one more.
+/// The error for a request that would bring the total over `largeRequestMaxBytes`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TooMuch;
 
@@ -128,7 +128,7 @@ impl LargeSum {
         })
     }
 
-    /// Enters a request of this length; `None` when it is not large.
+    /// Reserves `len` bytes for a request. Returns `Ok(None)` if the request does not exceed `largeRequestThreshold`.
     pub(super) fn enter(self: &Arc<Self>, len: u64) -> Result<Option<Share>, TooMuch> {
         if self
             .rules

@@ -1,4 +1,4 @@
-//! Accepts clients, and holds what all their connections share.
+//! The accept loop of the client port, and the state that all client connections share.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -26,27 +26,27 @@ use crate::observability::repeated::Repeated;
 
 static TOO_MANY: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("too many connections"));
 
-/// What all client connections share, whichever listener they came by.
+/// State shared by all client connections, across the plaintext and TLS listeners.
 #[derive(Debug)]
 pub struct ClientPort {
-    /// Settings, counters, status.
+    /// The server's settings, metrics and status.
     pub context: Arc<ServerContext>,
-    /// To the core.
+    /// Channel to the driver that runs the core.
     pub to_core: mpsc::Sender<ClientMessage>,
-    /// The core itself, for shared reads.
+    /// Direct access to the core, for reads that a connection's task answers under the shared lock.
     pub core: Arc<SharedCore>,
-    /// Room for requests under way.
+    /// The server-wide limits on outstanding requests.
     pub(super) room: Room,
-    /// Large requests under way.
+    /// Tracks the bytes of large requests in flight, for `largeRequestMaxBytes`.
     pub(super) large: Arc<LargeSum>,
-    /// How many may ask for a session, and the seed of what is decided at random.
+    /// The rate limiter for connect requests, and the PRNG state for its random drops.
     rate: Mutex<(ConnectionRate, u64)>,
     next: AtomicU64,
     door: Arc<Door>,
 }
 
 impl ClientPort {
-    /// A port that hands requests to `to_core`.
+    /// Creates the shared state of a client port that forwards requests to `to_core`.
     #[must_use]
     pub fn new(context: Arc<ServerContext>, to_core: mpsc::Sender<ClientMessage>) -> Self {
         let limits = &context.settings.limits;
@@ -63,12 +63,13 @@ impl ClientPort {
         }
     }
 
-    /// A connection number that was never used.
+    /// Allocates a unique connection id.
     pub(super) fn next_conn(&self) -> ConnId {
         ConnId(self.next.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Why a connection that asks for a session may not go on. One within the process takes no place.
+    /// Admits a connect request, or returns the reason for rejecting it: the connection was evicted, or the rate limit
+    /// is exceeded. In-process clients have no `permit` and are always admitted.
     pub(super) fn turns_away(
         &self,
         place: Option<&Place>,
@@ -82,7 +83,7 @@ impl ClientPort {
         (!may_pass).then(|| Ending::closed(why))
     }
 
-    /// Whether the connection throttle lets this one in.
+    /// Applies the connection rate limit to `request` and updates the metrics. Returns true if the request is admitted.
     fn is_within_rate(&self, request: &ConnectRequest) -> bool {
         let wants = match request.session {
             Some(_) => Wants::Renewal,
@@ -108,7 +109,7 @@ impl ClientPort {
     }
 }
 
-/// The next of a row of numbers from 0 to below 1 (SplitMix64).
+/// Returns the next pseudo-random number in `[0, 1)`, using SplitMix64.
 #[expect(clippy::cast_precision_loss, reason = "53 bits fit exactly")]
 fn chance(seed: &mut u64) -> f64 {
     *seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -118,7 +119,7 @@ fn chance(seed: &mut u64) -> f64 {
     ((z ^ (z >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// Accepts until the task is ended.
+/// Accepts client connections until the task is cancelled.
 pub async fn run(port: Arc<ClientPort>, listener: TcpListener, speaks: Speaks) {
     let places = Arc::new(Places::default());
     loop {
@@ -156,7 +157,7 @@ async fn accept(
     let (port, stranger) = (port.clone(), Arc::new(stranger));
     let place = place.of_stranger(stranger.clone());
     tokio::spawn(async move {
-        // Pinned here, because a future that is moved into another one takes its room in both.
+        // Pin the future here and pass it by reference. Moving it into another future would reserve its size in both.
         let served = pin!(connection::serve(&port, stream, address, &speaks, place));
         match stranger.while_kept(served).await {
             Some(ending) => ending.tell(address),

@@ -1,4 +1,4 @@
-//! How many connections a listener takes: per address (`maxClientCnxns`) and in all (`maxCnxns`).
+//! Enforces a listener's connection limits: per IP address (`maxClientCnxns`) and in total (`maxCnxns`).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use crate::config::RuntimeSettings;
 use crate::net::door;
 use crate::observability::metrics::Limit;
 
-/// The connections of one listener.
+/// Counts the open connections of one listener, per IP address and in total.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     taken: Mutex<Taken>,
@@ -20,32 +20,33 @@ struct Taken {
     total: usize,
 }
 
-/// A place under the limits; free again when dropped.
+/// Counts one connection against `maxCnxns` and `maxClientCnxns` until dropped.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Arc<Places>,
     ip: IpAddr,
-    /// What it takes besides, until it asks for a session.
+    /// The connection's slot in the `ConnectionLimiter`, held until the client sends a connect request.
     stranger: Option<Arc<door::Place>>,
 }
 
 impl Place {
-    /// The same for a connection that nobody knows yet.
+    /// Attaches the `ConnectionLimiter` slot that the connection holds until it sends a connect request.
     pub(super) fn of_stranger(mut self, stranger: Arc<door::Place>) -> Self {
         self.stranger = Some(stranger);
         self
     }
 
-    /// Notes that a session is asked for; false: the connection has to go, another has its place.
+    /// Releases the connection's `ConnectionLimiter` slot when its connect request arrives. Returns false if the
+    /// connection was already evicted and must close.
     pub(super) fn asks_for_session(&self) -> bool {
         self.stranger.as_ref().is_none_or(|place| place.give_back())
     }
 }
 
-/// The limit that is reached.
+/// Identifies the connection limit that caused a rejection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Full {
-    /// Its key.
+    /// Name of the setting that configures the limit.
     pub(super) key: &'static str,
     pub(super) limit: Limit,
 }
@@ -65,7 +66,7 @@ impl Places {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a place for a connection from `ip`.
+    /// Acquires a permit for a connection from `ip`. Fails if `maxCnxns` or `maxClientCnxns` is reached.
     pub(super) fn take(
         self: &Arc<Self>,
         ip: IpAddr,

@@ -1,8 +1,8 @@
-//! How many requests may be under way: per connection, and on the whole server.
+//! Limits the number of outstanding requests, per connection and for the whole server.
 //!
-//! A connection that is at its limit is not read, so that TCP holds the client back
-//! (`globalOutstandingLimit`). One request per connection always passes, so that nobody starves.
-//! Behind that throttle may be a second one (`request_throttle_max_requests`), at which all wait alike.
+//! A connection that reaches a limit is no longer read, so TCP applies backpressure to the client. To prevent
+//! starvation, each connection may have one request that does not count against `globalOutstandingLimit`. The optional
+//! `request_throttle_max_requests` is applied afterwards, and has no such exemption.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,23 +13,24 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::net::client_port::large::Large;
 use crate::observability::metrics::{ByKind, Limit};
 
-/// Requests of one connection that may wait for their answers.
+/// Maximum number of outstanding requests per connection.
 ///
-/// Enough to keep a pipelining client busy across a group commit; a library that sends more is held
-/// back and notices nothing but the rate.
+/// Large enough to keep a pipelining client busy across a group commit. A client that sends more is slowed down by
+/// backpressure and sees no error.
 const UNANSWERED_MAX: usize = 256;
 
-/// The room that all connections share.
+/// The server-wide limits on outstanding requests, shared by all client connections.
 #[derive(Debug, Clone)]
 pub struct Room {
-    /// `globalOutstandingLimit`.
+    /// Permits for `globalOutstandingLimit`.
     outstanding: Arc<Semaphore>,
-    /// `request_throttle_max_requests`.
+    /// Permits for `request_throttle_max_requests`, if that is set.
     throttle: Option<Arc<Semaphore>>,
 }
 
 impl Room {
-    /// Room for `outstanding` requests, and `throttled` of them behind the throttle, if there is one.
+    /// Creates the limits: `outstanding` is `globalOutstandingLimit`, and `throttled` is the optional
+    /// `request_throttle_max_requests`.
     #[must_use]
     pub fn new(outstanding: usize, throttled: Option<usize>) -> Self {
         let semaphore = |n: usize| Arc::new(Semaphore::new(n.min(Semaphore::MAX_PERMITS)));
@@ -40,16 +41,16 @@ impl Room {
     }
 }
 
-/// The throttle of one connection.
+/// Tracks and limits the outstanding requests of one client connection.
 #[derive(Debug)]
 pub struct RequestThrottle {
     own: Semaphore,
     room: Room,
-    /// What each unanswered request holds, oldest first.
+    /// The connection's outstanding requests with their permits, oldest first.
     admitted: Mutex<VecDeque<Admitted>>,
 }
 
-/// A request under way; what it holds is free again when it is dropped.
+/// The arrival time and permits of an outstanding request. Dropping it releases the permits.
 #[derive(Debug)]
 struct Admitted {
     since: Duration,
@@ -59,7 +60,7 @@ struct Admitted {
 }
 
 impl RequestThrottle {
-    /// A throttle with a share in `room`.
+    /// Creates the throttle for one connection, which draws on the server-wide `limits`.
     #[must_use]
     pub fn new(room: Room) -> Self {
         Self {
@@ -73,8 +74,8 @@ impl RequestThrottle {
         self.admitted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until one more request may come in; `since` is when it came. A limit that makes it wait is
-    /// counted in `reached`.
+    /// Waits until the per-connection limit and `globalOutstandingLimit` allow another request, and records it with
+    /// arrival time `since`. Each limit that causes a wait is counted in `reached`.
     pub(super) async fn admit(
         &self,
         since: Duration,
@@ -84,7 +85,7 @@ impl RequestThrottle {
         if self.own.available_permits() == 0 {
             reached.count(Limit::ConnectionRequests);
         }
-        // The semaphores are never closed.
+        // Acquiring cannot fail, because the semaphores are never closed.
         if let Ok(permit) = self.own.acquire().await {
             permit.forget();
         }
@@ -105,7 +106,8 @@ impl RequestThrottle {
         });
     }
 
-    /// Whether the request that was admitted last has to wait at the throttle.
+    /// Tries to acquire a `request_throttle_max_requests` permit for the most recently admitted request. Returns true
+    /// if none is free, so that the request must wait.
     pub(super) fn is_throttled(&self) -> bool {
         let Some(throttle) = &self.room.throttle else {
             return false;
@@ -116,7 +118,7 @@ impl RequestThrottle {
         must_wait
     }
 
-    /// Waits until the throttle lets the request that was admitted last pass.
+    /// Waits for a `request_throttle_max_requests` permit for the most recently admitted request.
     pub(super) async fn pass_throttle(&self) {
         if let Some(throttle) = &self.room.throttle {
             let permit = throttle.clone().acquire_owned().await.ok();
@@ -125,20 +127,22 @@ impl RequestThrottle {
     }
 
     fn hold(&self, permit: Option<OwnedSemaphorePermit>) {
-        // It was admitted and is not answered before it passed, so it is the last one.
+        // The request at the throttle was admitted last and cannot have been answered yet, so it is at the back of the
+        // queue.
         if let Some(last) = self.lock().back_mut() {
             last._throttle = permit;
         }
     }
 
-    /// Notes an answer; returns when its request came.
+    /// Releases the permits of the oldest outstanding request when its reply is sent. Returns the request's arrival
+    /// time.
     pub fn answered(&self) -> Option<Duration> {
         let admitted = self.lock().pop_front()?;
         self.own.add_permits(1);
         Some(admitted.since)
     }
 
-    /// Requests without an answer.
+    /// Returns the number of requests that were admitted but not yet answered.
     #[must_use]
     pub fn unanswered(&self) -> usize {
         self.lock().len()

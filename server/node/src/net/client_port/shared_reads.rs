@@ -1,4 +1,5 @@
-//! Reads that the thread of a connection answers itself, beside those of other threads.
+//! The fast path for reads: a connection's task answers them itself under the core's shared lock, in parallel with
+//! other threads.
 
 use zk_core::{ClientFrame, ConnId, Mono};
 
@@ -6,10 +7,12 @@ use crate::net::client_port::connection::Client;
 use crate::net::client_port::listener::ClientPort;
 use crate::observability::metrics::AnsweredRead;
 
-/// A client with more unread replies than this, bytes, goes through the driver: its task has to write them meanwhile.
+/// If more than this many reply bytes are queued for a client, its reads go through the driver, so that the
+/// connection's task gets to write the backlog.
 const UNREAD_MAX_BYTES: usize = 32 * 1024;
 
-/// Queues the reply to a request, whose bytes are `raw`. False: the request is for the driver.
+/// Tries to answer a read under the core's shared lock, and queues the reply. `raw` is the encoded request. Returns
+/// false if the request must go through the driver.
 pub(super) fn answer(
     port: &ClientPort,
     conn: ConnId,
@@ -19,7 +22,8 @@ pub(super) fn answer(
 ) -> bool {
     let context = &port.context;
     let is_throttled = context.settings.limits.requests.max.is_some();
-    // The core cannot know of requests that are on their way to it.
+    // A read must not overtake earlier requests of its connection. Check that here, because the core cannot see
+    // requests that are still in its input channel.
     if is_throttled
         || client.throttle.unanswered() > 0
         || client.outbox.held_bytes() > UNREAD_MAX_BYTES

@@ -1,7 +1,6 @@
-//! What is known about one connection, for `cons`, `stat` and the admin port.
+//! Per-connection statistics for `cons`, `stat` and the admin port, matching those of Apache ZooKeeper 3.9.
 //!
-//! These are the numbers that Apache ZooKeeper 3.9 shows. Replies leave in the order of their requests, so a queue of
-//! what was asked tells which operation a reply belongs to.
+//! Replies are sent in request order, so a FIFO queue of outstanding requests matches each reply to its operation.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +9,7 @@ use zk_wire::client::{ConnectResponse, OpCode};
 
 use crate::observability::traces::Traced;
 
-/// The numbers of one connection.
+/// Request and latency statistics of one client connection.
 #[derive(Debug)]
 pub struct ConnStats {
     established_ms: i64,
@@ -19,7 +18,7 @@ pub struct ConnStats {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Each request without an answer, oldest first; as many as the throttle lets in.
+    /// The outstanding requests, oldest first. The request throttle limits their number.
     asked: VecDeque<Asked>,
     session: Option<(i64, i32)>,
     last: Last,
@@ -29,13 +28,13 @@ struct State {
     total_ms: u64,
 }
 
-/// What is remembered of a request until its reply leaves.
+/// The details of an outstanding request that are kept until its reply is sent.
 #[derive(Debug)]
 pub struct Asked {
-    /// `None`: one that there is not, or none at all.
+    /// The request's opcode. `None` for an unknown opcode or a session renewal.
     pub operation: Option<OpCode>,
     xid: i64,
-    /// More about it, where it is traced.
+    /// The request's trace data, if it was sampled for tracing.
     pub traced: Option<Box<Traced>>,
 }
 
@@ -94,33 +93,33 @@ impl Default for Last {
     }
 }
 
-/// What is shown of a connection.
+/// A snapshot of one client connection's statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnPicture {
-    /// When it was accepted, epoch ms.
+    /// When the connection was established, in milliseconds since the Unix epoch.
     pub established_ms: i64,
-    /// Session and its time-out in ms; `None` before there is one.
+    /// The session id and its timeout in milliseconds. `None` until the session is established.
     pub session: Option<(i64, i32)>,
-    /// Operation of the last reply.
+    /// Short name of the last answered operation, such as `GETD`.
     pub last_operation: &'static str,
-    /// xid of the last request that was answered; negative: not shown.
+    /// The xid of the last answered request. `cons` omits it if it is negative.
     pub last_cxid: i64,
-    /// zxid of the last reply; -1: none yet.
+    /// The zxid of the last reply, or -1 if there has been none.
     pub last_zxid: i64,
-    /// When the last reply left, ms since the process began.
+    /// When the last reply was sent, in milliseconds since process start.
     pub last_response_ms: u64,
-    /// What it took, ms.
+    /// Latency of the last answered request, in milliseconds.
     pub last_latency_ms: u64,
-    /// The shortest, ms.
+    /// Minimum request latency, in milliseconds.
     pub min_latency_ms: u64,
-    /// The mean, ms.
+    /// Mean request latency, in milliseconds.
     pub avg_latency_ms: u64,
-    /// The longest, ms.
+    /// Maximum request latency, in milliseconds.
     pub max_latency_ms: u64,
 }
 
 impl ConnStats {
-    /// A connection that is accepted now.
+    /// Creates empty statistics for a connection established at `established_ms`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn new(established_ms: i64) -> Self {
         Self {
@@ -130,13 +129,13 @@ impl ConnStats {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing in here can panic half-way through a change.
+        // Poisoning can be ignored: no update of the statistics can panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A connect request came in; `renewal`: with a session.
+    /// Records a connect request. `renewal` is true if the client resumes an existing session.
     pub fn connect_asked(&self, renewal: bool) {
-        // A session that comes back passes no pipeline, and leaves no operation behind.
+        // A session renewal does not pass through the request pipeline, so it is not recorded as an operation.
         let operation = (!renewal).then_some(OpCode::CreateSession);
         self.lock().asked.push_back(Asked {
             operation,
@@ -145,21 +144,22 @@ impl ConnStats {
         });
     }
 
-    /// A frame came in, of a request that is traced or not.
+    /// Records an incoming request frame, with its trace data if it is traced.
     pub fn asked(&self, frame: &[u8], traced: Option<Box<Traced>>) {
         self.lock().asked.push_back(Asked::by(frame, traced));
     }
 
-    /// A request is answered as it comes in.
+    /// Records both the request and the reply of a read that was answered immediately, without going through the
+    /// driver.
     pub fn read(&self, request: &[u8], reply: &[u8], latency_ms: u64, now_ms: u64) {
         let asked = Asked::by(request, None);
         let zxid = zxid_of(reply).unwrap_or(-1);
         self.lock().count(&asked, zxid, latency_ms, now_ms);
     }
 
-    /// A reply leaves; `zxid_applied` is this server's, for the replies that carry none.
+    /// Records an outgoing reply, and returns the request that it answers, or `None` if no request is outstanding.
     ///
-    /// Returns what it answers; `None`: nothing was asked.
+    /// `zxid_applied` is the server's last applied zxid, which is recorded for replies that carry no zxid.
     pub fn replied(
         &self,
         frame: &bytes::Bytes,
@@ -178,7 +178,7 @@ impl ConnStats {
         Some(asked)
     }
 
-    /// Forgets what was measured (`crst`).
+    /// Resets the latency and last-operation statistics, for the `crst` command.
     pub fn reset(&self) {
         let mut state = self.lock();
         *state = State {
@@ -188,7 +188,7 @@ impl ConnStats {
         };
     }
 
-    /// What is shown.
+    /// Returns a snapshot of the connection's statistics.
     #[must_use]
     pub fn picture(&self) -> ConnPicture {
         let state = self.lock();

@@ -1,4 +1,4 @@
-//! A session with all rights within the process, for more than one request.
+//! An in-process client session with superuser rights, used for sequences of requests during restore and migration.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -12,15 +12,16 @@ use zk_wire::client::Request;
 use super::in_process::{Link, all_rights};
 use super::listener::ClientPort;
 
-/// Longer than a connection is suspended during a leader change, and shorter than the session.
+/// Timeout for one request. Longer than a connection stays suspended during a leader change, and shorter than the
+/// session timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
 
-/// Longest answer that is taken, bytes.
+/// Maximum size of a reply, in bytes.
 const ANSWER_LEN_MAX: usize = 4 << 20;
 
 const PING_XID: Xid = Xid(-2);
 
-/// A request did not succeed.
+/// The failure of a request in a `Superuser` session.
 #[derive(Debug, Error)]
 pub(crate) enum CallError {
     #[error("error {0} of the client protocol")]
@@ -31,7 +32,7 @@ pub(crate) enum CallError {
     Late,
 }
 
-/// The session.
+/// An in-process client session with superuser rights.
 pub(crate) struct Superuser {
     link: Link,
     last_xid: i32,
@@ -49,7 +50,8 @@ impl Superuser {
         Ok(Self { link, last_xid: 0 })
     }
 
-    /// Sends a request and waits until it has succeeded.
+    /// Sends a request and waits for its reply. Fails if the reply has an error code, the connection closes, or the
+    /// request times out.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<(), CallError> {
         let xid = if *request == Request::Ping {
             PING_XID

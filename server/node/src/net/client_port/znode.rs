@@ -1,6 +1,7 @@
-//! One znode as a client with given identities sees it, for the page of the admin port.
+//! Reads one znode on behalf of a user of the admin port's znode page.
 //!
-//! It is asked for as any client asks, so that ACLs, quotas of requests and the rules of logins hold.
+//! The read uses an ordinary client session with the user's identities, so ACLs, request limits and authentication
+//! rules apply.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,54 +17,54 @@ use zk_wire::{Acl, Id, Xid};
 use super::in_process::Link;
 use super::listener::ClientPort;
 
-/// Bound of the whole conversation.
+/// Total timeout for opening a session and reading all parts of a znode.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Longest answer that is taken, bytes: some hundred thousand names of children.
+/// Maximum size of a reply in bytes, enough for several hundred thousand child names.
 const ANSWER_LEN_MAX: usize = 16 << 20;
 
-/// Longest data that are read at all, bytes.
+/// The data of a znode is not fetched if it is larger than this many bytes.
 const DATA_LEN_MAX: i32 = 8 << 20;
 
-/// No znode to be shown.
+/// The reason why a znode could not be read.
 #[derive(Debug, Error)]
 pub enum ZnodeError {
-    /// The server refuses.
+    /// The server rejected the request with this ZooKeeper error code.
     #[error("error {0} of the client protocol")]
     Code(i32),
-    /// It did not answer.
+    /// The session could not be opened, or no valid reply arrived.
     #[error("{0}")]
     Failed(String),
 }
 
-/// Why a part of a znode is not shown.
+/// The reason why a znode's data, ACL or child list is omitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hidden {
-    /// The ACL forbids it.
+    /// The znode's ACL denies access.
     Denied,
-    /// It is too long.
+    /// The data is too large to fetch.
     TooLong,
-    /// Another reason.
+    /// The request failed for another reason, given as text.
     Failed(String),
 }
 
-/// A znode; its parts are read one after the other, not as of one moment.
+/// The contents of a znode. Each part is read by a separate request, so this is not an atomic snapshot.
 #[derive(Debug)]
 pub struct Znode {
-    /// Who may read may see it.
+    /// The znode's metadata, from an `exists` request.
     pub stat: Stat,
-    /// `None` is null.
+    /// The znode's data. `Ok(None)` means that the data is null.
     pub data: Result<Option<Bytes>, Hidden>,
-    /// Who may do what.
+    /// The znode's access control list.
     pub acl: Result<Vec<Acl>, Hidden>,
-    /// Names, sorted.
+    /// The names of the znode's children, sorted.
     pub children: Result<Vec<String>, Hidden>,
 }
 
-/// Reads the znode at `path` as `identities` who ask from `address`.
+/// Reads the znode at `path` as a client at `address` that is authenticated as `identities`.
 ///
 /// # Errors
-/// There is none, or no answer.
+/// Fails if the znode does not exist, the server rejects the `exists` request, or no reply arrives in time.
 pub async fn read_znode(
     port: &Arc<ClientPort>,
     address: SocketAddr,
@@ -115,7 +116,7 @@ impl Asker {
         };
         let acl = Request::GetAcl { path: path.clone() };
         let acl = self.part(OpCode::GetAcl, &acl).await;
-        // Last, for a list that is too long is the end of the connection.
+        // Fetch the children last, because an oversized reply makes the connection unusable.
         let children = Request::GetChildren { path, watch };
         let children = self.part(OpCode::GetChildren, &children).await;
         Ok(Znode {
@@ -162,7 +163,7 @@ impl Asker {
     }
 }
 
-/// What `take` finds in an answer.
+/// Extracts a value from a response with `take`. Fails if the response is of an unexpected kind.
 fn only<T>(
     answer: Result<Response, Hidden>,
     take: impl FnOnce(Response) -> Option<T>,

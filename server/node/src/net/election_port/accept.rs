@@ -1,4 +1,5 @@
-//! Accepts peers and applies the rule of ids.
+//! Accepts election connections. A connection from a larger server id is kept; one from a smaller id is closed and
+//! dialed back.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -20,19 +21,19 @@ use crate::net::tls::PeerStream;
 
 const BACKLOG: u32 = 128;
 
-/// Between attempts to bind.
+/// Delay between attempts to bind the election port.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
 
-/// The election port cannot be had.
+/// The election port could not be bound.
 #[derive(Debug, Error)]
 #[error("election port: {0}")]
 pub struct BindFailed(#[from] std::io::Error);
 
-/// Binds, with `attempts` (`None`: for ever), and accepts until the task is ended. Of several addresses, those
-/// that are to be had are enough.
+/// Binds each address in `binds`, trying up to `attempts` times (`None`: forever), and accepts connections until the
+/// task is cancelled. One bound address is enough.
 ///
 /// # Errors
-/// No address is to be had.
+/// Fails if none of the addresses can be bound.
 pub async fn run(
     port: Arc<ElectionPort>,
     binds: Vec<BindAddress>,
@@ -74,7 +75,7 @@ async fn accept_at(
     Ok(())
 }
 
-/// Accepts until the task is ended. Servers introduce themselves at once and need their place no longer.
+/// Accepts election connections until the task is cancelled. Each holds a limiter slot only during its handshake.
 pub(super) async fn accept_all(port: &Arc<ElectionPort>, listener: TcpListener) {
     loop {
         let (stream, address, place) = port.door.next(&listener).await;
@@ -97,7 +98,7 @@ async fn introduce(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), St
     let hello = timeout(port.handshake_timeout, read_hello(&mut stream))
         .await
         .map_err(|_| "no initial message in time".to_owned())??;
-    // Before the ids are compared: whoever is dialed back has proved who it is, too.
+    // Authenticate before comparing server ids, so that only an authenticated server can trigger a dial-back.
     let stream = port.auth.accepted(stream).await?;
     let sid = hello.sid;
     if sid == port.sid {
@@ -118,7 +119,7 @@ async fn introduce(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), St
     Ok(())
 }
 
-/// Reads the initial message and not a byte more, as messages follow it at once.
+/// Reads the initial message byte by byte, so as not to consume the votes that follow it.
 async fn read_hello(stream: &mut PeerStream) -> Result<InitialMessage, String> {
     let mut buf = BytesMut::new();
     loop {

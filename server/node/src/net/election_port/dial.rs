@@ -1,4 +1,4 @@
-//! Dials one peer until there is a connection or nothing to say.
+//! Dials a peer's election port with exponential backoff, until it is connected or there is nothing left to send.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use super::peer_link::PeerLink;
 use crate::net::connect;
 use crate::net::tls::PeerStream;
 
-/// Pause after the first failure; it doubles up to [`PAUSE_MAX`].
+/// Initial delay between dial attempts. Doubles after each failure, up to [`BACKOFF_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// Longest pause: a peer that comes back is found within this.
+/// Maximum delay between dial attempts, and so roughly the longest time until a restarted peer is reached.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
@@ -27,11 +27,11 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
         match attempt(&port, &peer_link).await {
             Ok(Some(stream)) => {
                 link::spawn(&port, &peer_link, stream);
-                // The link is entered by now; end_dial sees it.
+                // `link::spawn` has marked the peer as connected, so `end_dial` now ends the loop.
                 continue;
             }
-            // Said hello to a larger id. Another hello would make it drop the connection that it is
-            // about to make.
+            // The peer has a larger id and will dial back. Wait the maximum delay, because a second initial message
+            // would make the peer drop the connection that it is about to open.
             Ok(None) => pause = PAUSE_MAX,
             Err(why) => debug!("election port of server {}: {why}", peer_link.sid),
         }
@@ -40,19 +40,20 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
         pause = (pause * 2).min(PAUSE_MAX);
         tokio::select! {
             () = sleep(rest) => {}
-            // It has just come up: an election may be over before the pause is.
+            // The peer has just requested a dial-back. Retry at once, or the election may finish during the backoff.
             () = peer_link.called.notified() => pause = PAUSE_MIN,
         }
     }
 }
 
-/// Spreads servers that lost the same peer at the same moment.
+/// Returns up to 31 ms of jitter, so that servers that lost the same peer do not retry in lockstep.
 fn jitter(sid: u64, failures: u64) -> Duration {
     let mixed = (sid.wrapping_mul(0x9e37_79b9).wrapping_add(failures)).wrapping_mul(0x85eb_ca6b);
     Duration::from_millis(mixed >> 8 & 0x1f)
 }
 
-/// One attempt; `None`: said hello to a larger id, which dials back.
+/// Tries each of the peer's addresses once. Returns `Ok(None)` if the peer was reached but has the larger id, so that
+/// it will dial back.
 async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<PeerStream>, String> {
     let mut last = String::new();
     for place in peer_link.places() {
@@ -81,7 +82,7 @@ async fn connect(
                 .security
                 .dialed(stream, quorate_dns::certified(&place.host))
                 .await?;
-            // In one write: Apache takes an address that comes in two pieces for a bad one.
+            // Send the initial message in a single write: Apache rejects an address that arrives in two pieces.
             let hello = port.initial_message().encode();
             let said = async {
                 stream.write_all(&hello).await?;

@@ -1,4 +1,4 @@
-//! An election connection that is kept: messages in both directions.
+//! Sends and receives votes on an established election connection.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::net::tls::{PeerReader, PeerStream, PeerWriter};
 
 const READ_CHUNK: usize = 4 * 1024;
 
-/// Enters the connection, in place of an older one, and serves it.
+/// Registers `stream` as the peer's election connection, replacing any older one, and spawns a task to serve it.
 pub(super) fn spawn(port: &Arc<ElectionPort>, peer_link: &Arc<PeerLink>, stream: PeerStream) {
     let number = peer_link.connected();
     let (task_port, peer_link) = (port.clone(), peer_link.clone());
@@ -63,7 +63,8 @@ async fn read(port: &ElectionPort, peer_link: &PeerLink, mut reader: PeerReader)
                     return "shutting down".into();
                 }
             }
-            // As Apache does: the frame was whole, so the next one can be read.
+            // Skip an undecodable message, as Apache does. The framing is intact, so the next message can still be
+            // read.
             Err(e) => debug!("ignored a message from server {}: {e}", peer_link.sid),
         }
     }

@@ -1,4 +1,4 @@
-//! What is known about one peer: its unsent and its last message, its connection.
+//! Per-peer state of the election transport: addresses, connection state, and the unsent and last sent messages.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -7,19 +7,19 @@ use tokio::sync::{Notify, watch};
 use zk_wire::Sid;
 use zk_wire::membership::HostPort;
 
-/// One peer.
+/// The election transport's state for one peer. Outlives individual connections.
 #[derive(Debug)]
 pub(super) struct PeerLink {
-    /// Its id.
+    /// The peer's server id.
     pub(super) sid: Sid,
-    /// Its election addresses.
+    /// The peer's election addresses: from the membership, or as advertised if the peer is not a member.
     pub(super) configured: Vec<HostPort>,
     state: Mutex<State>,
-    /// There is something to send.
+    /// Wakes the writer task when a message is queued.
     pub(super) wake: Notify,
-    /// The peer is there and wants to be dialed.
+    /// Interrupts the dial backoff when the peer requests a dial-back or the link is retired.
     pub(super) called: Notify,
-    /// Counts connections; a newer one ends the older.
+    /// Generation number of the current connection. Incrementing it closes that connection.
     generation: watch::Sender<u64>,
 }
 
@@ -29,11 +29,11 @@ struct State {
     last: Option<Bytes>,
     connected: bool,
     dialing: bool,
-    /// The peer asked to be dialed back.
+    /// Whether the peer has requested a dial-back since the last dial attempt began.
     asked: bool,
-    /// Where the peer said that it is.
+    /// The addresses that the peer advertised in its initial message.
     said: Vec<HostPort>,
-    /// The peer is not there any more: nothing is dialed or kept.
+    /// Whether the peer was removed or changed its address. A retired link is never dialed again.
     retired: bool,
 }
 
@@ -53,7 +53,8 @@ impl PeerLink {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves a message in place of an unsent one; true when a connection is missing.
+    /// Queues a message for the peer, replacing any unsent one. Returns true if the peer is not connected and must be
+    /// dialed.
     pub(super) fn put(&self, message: Bytes) -> bool {
         let mut state = self.lock();
         state.unsent = Some(message);
@@ -61,7 +62,7 @@ impl PeerLink {
         !state.connected
     }
 
-    /// The unsent message, which counts as sent from now on.
+    /// Takes the unsent message, and keeps a copy to resend on the next connection.
     pub(super) fn take(&self) -> Option<Bytes> {
         let mut state = self.lock();
         let message = state.unsent.take()?;
@@ -69,14 +70,14 @@ impl PeerLink {
         Some(message)
     }
 
-    /// True once per dial: nobody else may dial until [`PeerLink::end_dial`].
+    /// Claims the right to dial the peer. Returns false if the link is retired, connected, or already being dialed.
     pub(super) fn begin_dial(&self) -> bool {
         let mut state = self.lock();
         !state.retired && !state.connected && !std::mem::replace(&mut state.dialing, true)
     }
 
-    /// Ends a dial when there is a connection, or neither something to send nor an unmet wish to be
-    /// dialed back; false: go on dialing.
+    /// Stops dialing and returns true if the link is connected or retired, or has neither an unsent message nor a
+    /// dial-back request. Returns false if dialing must continue.
     pub(super) fn end_dial(&self) -> bool {
         let mut state = self.lock();
         let asked = std::mem::take(&mut state.asked);
@@ -84,7 +85,8 @@ impl PeerLink {
         !state.dialing
     }
 
-    /// A connection is there; it replaces the one before. The number names it.
+    /// Registers a new connection, which replaces the previous one, and requeues the last message if none is unsent.
+    /// Returns the new connection's generation number.
     pub(super) fn connected(&self) -> u64 {
         let mut state = self.lock();
         state.connected = true;
@@ -99,7 +101,8 @@ impl PeerLink {
         number
     }
 
-    /// Connection `number` is gone; true when it was the newest and something is unsent.
+    /// Records that the connection with generation `number` has closed. Returns true if it was the current connection
+    /// and a message is unsent, so that the peer must be redialed.
     pub(super) fn disconnected(&self, number: u64) -> bool {
         let mut state = self.lock();
         if *self.generation.borrow() != number {
@@ -109,7 +112,8 @@ impl PeerLink {
         state.unsent.is_some()
     }
 
-    /// The peer dialed to be dialed back: it has lost whatever connection there was.
+    /// Records the peer's request for a dial-back, and closes the current connection, which the peer has evidently
+    /// lost.
     pub(super) fn ask(&self) {
         let mut state = self.lock();
         state.connected = false;
@@ -118,13 +122,13 @@ impl PeerLink {
         self.generation.send_modify(|n| *n += 1);
     }
 
-    /// Notes where the peer says that it is. It may know another configuration: it moves with the one
-    /// that it has in force, and may have missed that the newer one came into force.
+    /// Records the addresses that the peer advertises. They can differ from the configured ones: a server changes its
+    /// address only when it learns that a reconfiguration was committed, which it may have missed.
     pub(super) fn said(&self, places: Vec<HostPort>) {
         self.lock().said = places;
     }
 
-    /// Where to dial it: where it said that it is, then where it should be.
+    /// Returns the peer's addresses in dialing order: advertised first, then configured.
     pub(super) fn places(&self) -> Vec<HostPort> {
         let mut places = self.lock().said.clone();
         for place in &self.configured {
@@ -135,7 +139,7 @@ impl PeerLink {
         places
     }
 
-    /// Ends the connection and whatever dials.
+    /// Closes the peer's connection and permanently stops dialing it.
     pub(super) fn retire(&self) {
         let mut state = self.lock();
         state.retired = true;
@@ -144,15 +148,15 @@ impl PeerLink {
         self.generation.send_modify(|n| *n += 1);
     }
 
-    /// Whether there is a connection.
+    /// Whether an election connection to the peer is established.
     pub(super) fn is_connected(&self) -> bool {
         self.lock().connected
     }
 
-    /// Returns when connection `number` is replaced.
+    /// Resolves when the connection with generation `number` is no longer the current one.
     pub(super) async fn replaced(&self, number: u64) {
         let mut watch = self.generation.subscribe();
-        // The sender lives as long as the link.
+        // This wait cannot fail, because `self` owns the watch channel's sender.
         if watch.wait_for(|n| *n != number).await.is_err() {
             std::future::pending::<()>().await;
         }

@@ -1,4 +1,5 @@
-//! Tickets for other servers, from a KDC. They are kept for as long as they are good, so that elections need no KDC.
+//! Fetches Kerberos service tickets for other servers from a KDC, and caches them so that elections do not depend on
+//! the KDC.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,20 +15,20 @@ use zk_wire::membership::HostPort;
 use super::{now, random};
 use crate::config::LearnerKerberos;
 
-/// Patience with each KDC: whoever waits for the ticket is patient for 10 s.
+/// Timeout for each KDC. Leaves time to try several within the 10 seconds allowed for the whole SASL exchange.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// A ticket that expires sooner is replaced.
+/// A cached ticket is refreshed when it has less than this time left.
 const SPARE: Duration = Duration::from_secs(10 * 60);
 
-/// Tickets by the service that they are for.
+/// A cache of Kerberos tickets, keyed by service principal.
 #[derive(Debug, Default)]
 pub struct Tickets(Mutex<BTreeMap<Principal, Kept>>);
 
 #[derive(Debug, Clone)]
 struct Kept {
     ticket: Credential,
-    /// Whether it was refused: the service may have a new key.
+    /// Whether the peer rejected this ticket, for example because its service key was rotated.
     is_doubted: bool,
 }
 
@@ -42,10 +43,10 @@ impl Tickets {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One for the server on `host`.
+    /// Returns a ticket for the server on `host`, from the cache or a KDC.
     ///
     /// # Errors
-    /// There is none to be had; why, and what helps.
+    /// Fails if no KDC issues a ticket and no unexpired one is cached.
     pub async fn get(&self, kerberos: &LearnerKerberos, host: &str) -> Result<Credential, String> {
         let service = service_on(kerberos, host)?;
         let known = self.lock().get(&service).cloned();
@@ -65,12 +66,12 @@ impl Tickets {
                 self.lock().insert(service, kept);
                 Ok(ticket)
             }
-            // Any that is good is better than none.
+            // If the refresh fails, fall back to the cached ticket as long as it has not expired.
             Err(why) => known.map(|known| known.ticket).ok_or(why),
         }
     }
 
-    /// The server on `host` did not take its ticket.
+    /// Records that the server on `host` rejected its ticket, so that the next login fetches a new one.
     pub fn doubt(&self, kerberos: &LearnerKerberos, host: &str) {
         if let Ok(service) = service_on(kerberos, host)
             && let Some(kept) = self.lock().get_mut(&service)
@@ -80,7 +81,7 @@ impl Tickets {
     }
 }
 
-/// `_HOST` stands for the host that is connected to.
+/// Builds the service principal of the server on `host`, substituting `_HOST` and defaulting to this server's realm.
 fn service_on(kerberos: &LearnerKerberos, host: &str) -> Result<Principal, String> {
     let name = kerberos
         .peers
@@ -117,7 +118,7 @@ async fn fetch(kerberos: &LearnerKerberos, service: &Principal) -> Result<Creden
     Err(format!("no KDC listed in {path} answers ({unreached})"))
 }
 
-/// One question and its answer, each behind its length.
+/// Sends one length-prefixed request to a KDC over TCP, and reads its response.
 async fn ask(kdc: &HostPort, question: &[u8]) -> std::io::Result<Vec<u8>> {
     let addresses = quorate_dns::addresses(&kdc.host, kdc.port).await;
     let addresses = addresses.map_err(std::io::Error::other)?;
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
     use crate::config::ServiceKerberos;
 
-    /// A KDC on loopback that answers one question with a `KRB-ERROR` of this code.
+    /// Starts a mock KDC on loopback that answers one request with a `KRB-ERROR` of the given code.
     async fn refusing(code: u8) -> HostPort {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();

@@ -1,4 +1,5 @@
-//! A plain socket that any thread may write to, so that a small reply needs no other task.
+//! Shares the write half of a plaintext socket between threads, so that a small reply can be sent without waking the
+//! socket's task.
 
 use std::io;
 use std::net::Shutdown;
@@ -11,17 +12,17 @@ use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
-/// The writing half, for the task of the socket.
+/// The owning handle to the write half of a plaintext socket, used by the socket's task.
 #[derive(Debug)]
 pub struct PlainWriter(Arc<OwnedWriteHalf>);
 
-/// The same for other threads; it does not keep the socket open. The default is that of a TLS connection, whose
-/// bytes only its task can write.
+/// A weak handle through which other threads write to a plaintext socket. TLS connections use the empty default,
+/// because only their own task can write to them.
 #[derive(Debug, Default, Clone)]
 pub struct Direct(Weak<OwnedWriteHalf>);
 
 impl PlainWriter {
-    /// Shares a socket.
+    /// Wraps a socket's write half, and returns the owning handle and a weak handle for other threads.
     #[must_use]
     pub fn share(half: OwnedWriteHalf) -> (Self, Direct) {
         let half = Arc::new(half);

@@ -1,4 +1,4 @@
-//! Accepts learners.
+//! Accepts and serves learner connections on the quorum port and the observer master port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,50 +27,51 @@ use crate::net::tls::{PeerReader, PeerSecurity, PeerWriter};
 use crate::observability::metrics::Summary;
 use crate::observability::repeated::Repeated;
 
-/// Learners at once; an ensemble has far fewer.
+/// Maximum number of connected learners, far more than any real ensemble has.
 const LINKS_MAX: usize = 512;
 
-/// A learner says who it is as soon as it is connected.
+/// Timeout for a learner's first packet, FOLLOWERINFO or OBSERVERINFO, which it sends right after connecting.
 const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
 
-/// Longest field of what it says then: some numbers.
+/// Maximum field length in a learner's first packet, which holds only a few numbers.
 const INTRODUCTION_LEN_MAX: usize = 4096;
 
-/// Learners wait in the backlog while a leader settles in.
+/// Length of the listen backlog, in which learners wait while a new leader starts up.
 const BACKLOG: u32 = 128;
 
-/// Between attempts to bind the quorum port; the core gives up leading by itself when nobody comes.
+/// Delay between attempts to bind the quorum port. Retries are unlimited, because the core stops leading if no learners
+/// connect.
 pub const QUORUM_BIND_PAUSE: Duration = Duration::from_millis(25);
 
-/// The same for the port of observers, without which a follower goes on.
+/// Delay between attempts to bind the observer master port. A follower keeps working without that port.
 pub const OBSERVER_BIND_PAUSE: Duration = Duration::from_secs(2);
 
-/// What every accepted link needs.
+/// Configuration of a port that accepts learners: the quorum port or the observer master port.
 #[derive(Debug, Clone)]
 pub struct LeaderPort {
-    /// What the log calls it.
+    /// The port's name in log messages.
     pub name: &'static str,
-    /// Between attempts to bind.
+    /// Delay between attempts to bind the port.
     pub bind_pause: Duration,
-    /// Where to listen, at each of these.
+    /// The addresses to listen on.
     pub bind: Vec<BindAddress>,
-    /// Bound of a packet's field.
+    /// Maximum length of a field in a learner's packet, in bytes.
     pub field_len_max: usize,
-    /// Bound of the packets that wait for one learner.
+    /// Maximum bytes of packets queued for one learner.
     pub queue_bytes_max: usize,
-    /// Whether and how connections are secured.
+    /// TLS settings for connections between servers.
     pub security: PeerSecurity,
-    /// Whether and how learners prove who they are.
+    /// SASL authentication of learners.
     pub auth: PeerAuth,
-    /// Where they come in.
+    /// Limits incoming connections that have not completed their handshake.
     pub door: Arc<Door>,
-    /// How long it takes to close connections.
+    /// Metric for the time that it takes to close a connection.
     pub closing: Arc<Summary>,
-    /// To the core.
+    /// Channel to the driver that runs the core.
     pub to_core: mpsc::Sender<PeerMessage>,
 }
 
-/// Opens and closes the port as the core says.
+/// The listener for learner connections, which is opened and closed at the core's request.
 #[derive(Debug)]
 pub struct LeaderSide {
     runtime: Handle,
@@ -81,7 +82,7 @@ pub struct LeaderSide {
 }
 
 impl LeaderSide {
-    /// A port that is closed.
+    /// Creates the listener for `port`, initially closed.
     #[must_use]
     pub fn new(runtime: Handle, port: LeaderPort) -> Self {
         Self {
@@ -93,7 +94,7 @@ impl LeaderSide {
         }
     }
 
-    /// Another port for learners, whose links are numbered with those of this one.
+    /// Creates a listener for another learner port that shares this listener's link id sequence.
     #[must_use]
     pub fn beside(&self, port: LeaderPort) -> Self {
         Self {
@@ -102,7 +103,7 @@ impl LeaderSide {
         }
     }
 
-    /// Listens elsewhere from here on.
+    /// Changes the bind addresses, and restarts the listener if it is open.
     pub fn set_bind(&mut self, bind: Vec<BindAddress>) {
         if self.port.bind == bind {
             return;
@@ -117,7 +118,7 @@ impl LeaderSide {
         }
     }
 
-    /// Opens or closes the listener; links that are there stay.
+    /// Opens or closes the listener. Established links are not affected.
     pub fn set_open(&mut self, open: bool) {
         if let Some(task) = self.accepting.take() {
             if open && !task.is_finished() {
@@ -133,7 +134,8 @@ impl LeaderSide {
     }
 }
 
-/// Accepts at each address; one that cannot be had holds up no other.
+/// Accepts learners on all bind addresses concurrently, so that an address that cannot be bound does not block the
+/// others.
 async fn accept_all(port: Arc<LeaderPort>, next: Arc<AtomicU64>, places: Arc<Semaphore>) {
     let each = port.bind.iter();
     join_all(each.map(|bind| accept_at(bind, &port, &next, &places))).await;
@@ -190,18 +192,19 @@ async fn accept_at(
     }
 }
 
-/// A learner that has said who it is.
+/// A learner connection that has authenticated and sent its first packet.
 struct Learner {
     reader: PeerReader,
     writer: PeerWriter,
     direct: Direct,
-    /// What it said.
+    /// The learner's FOLLOWERINFO or OBSERVERINFO packet.
     first: Packet,
-    /// What was read behind that.
+    /// Bytes that were already read beyond the first packet.
     buf: BytesMut,
 }
 
-/// Lets a learner prove and say who it is; the core hears of nobody else.
+/// Performs TLS and SASL on an accepted connection, and reads the learner's first packet. The core only sees
+/// connections that pass this handshake.
 async fn introduce(
     port: &LeaderPort,
     stream: TcpStream,

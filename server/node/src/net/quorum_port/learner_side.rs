@@ -1,4 +1,4 @@
-//! Connects to the leader and follows its stream.
+//! The learner's side of the quorum port: connects to the leader and passes its packets to the core.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,22 +22,22 @@ use crate::net::peer_auth::PeerAuth;
 use crate::net::tls::{PeerSecurity, PeerStream};
 use crate::observability::metrics::Summary;
 
-/// Longest pauses that attempts to connect may take together. A leader that has won opens its port
-/// at once; one that does not within these is better elected anew. Apache tries 5 times.
+/// Connection attempts stop after this many times `retry_delay`. A new leader opens its port at once, so a new election
+/// is better than a longer wait. Apache makes 5 attempts.
 const ATTEMPTS: u32 = 10;
 
-/// Pause after the first attempt; it doubles up to `leaderConnectDelayDuringRetryMs`.
+/// Initial delay between connection attempts. Doubles after each, up to `leaderConnectDelayDuringRetryMs`.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 
-/// How long to go on where nobody answers: the leader's name may still lead to where it was before. The
-/// machine of the leader may as well be gone, which an election finds out.
+/// Minimum time to keep retrying a leader that is unreachable, because its DNS name may still resolve to an old
+/// address. Kept short because its host may be down, which only a new election resolves.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// An attempt without success.
+/// A failed attempt to connect to the leader.
 #[derive(Debug, Default)]
 struct Missed {
     why: String,
-    /// Nobody answered.
+    /// Whether the attempt timed out, found no route, or failed in DNS, as opposed to being refused.
     silent: bool,
 }
 
@@ -47,48 +47,50 @@ impl Missed {
     }
 }
 
-/// A connection to be made.
+/// A request from the core to connect to the leader.
 #[derive(Debug)]
 pub struct Dial {
-    /// Odd number, chosen by the core.
+    /// The id that the core chose for the link. Dialed links have odd ids.
     pub link: LinkId,
-    /// Where the leader may be.
+    /// The leader's candidate addresses, tried in order.
     pub addresses: Vec<HostPort>,
-    /// Bound of all attempts.
+    /// Total timeout for all connection attempts.
     pub patience: Duration,
 }
 
-/// What every dialed link needs.
+/// Configuration for a learner's connections to the leader.
 #[derive(Debug, Clone)]
 pub struct LearnerSide {
-    /// Where the sockets live.
+    /// The Tokio runtime that runs the connection tasks.
     pub runtime: Handle,
-    /// Pause between attempts.
+    /// Maximum delay between connection attempts (`leaderConnectDelayDuringRetryMs`).
     pub retry_delay: Duration,
-    /// Bound of waiting for an address to answer, and of one attempt where there is more than one place.
+    /// Timeout for one TCP connect. If the leader has several addresses, also the timeout for the whole attempt on
+    /// each.
     pub answer_max: Duration,
-    /// Bound of a packet's field.
+    /// Maximum length of a field in a packet from the leader, in bytes.
     pub field_len_max: usize,
-    /// Bound of the packets that wait for the leader.
+    /// Maximum bytes of packets queued for the leader.
     pub queue_bytes_max: usize,
-    /// Whether and how connections are secured.
+    /// TLS settings for connections between servers.
     pub security: PeerSecurity,
-    /// Whether and how this server proves who it is.
+    /// SASL authentication with the leader.
     pub auth: PeerAuth,
-    /// How long it takes to close connections.
+    /// Metric for the time that it takes to close a connection.
     pub closing: Arc<Summary>,
-    /// To the core.
+    /// Channel to the driver that runs the core.
     pub to_core: mpsc::Sender<PeerMessage>,
 }
 
-/// Up to half as much again, so that learners do not come all at once.
+/// Returns a random delay of up to half of `pause`, so that learners do not all retry at the same moment.
 fn jitter(pause: Duration) -> Duration {
     let [random, ..] = nonce::fresh();
     pause * u32::from(random) / 512
 }
 
 impl LearnerSide {
-    /// Begins to connect; the queue is there at once, so that the core may close what it dials.
+    /// Starts connecting to the leader in the background. Returns the link's outbox at once, so that the core can close
+    /// a link that is still connecting.
     #[must_use]
     pub fn dial(&self, dial: Dial) -> Arc<Outbox> {
         let outbox = Arc::new(Outbox::new(self.queue_bytes_max));
@@ -140,7 +142,8 @@ impl LearnerSide {
             let mut last = String::new();
             for place in leader {
                 let attempt = self.attempt(place);
-                // Where there is more than one place, none may hold up the others.
+                // If the leader has several addresses, time out each attempt, so that one address cannot block the
+                // others.
                 let outcome = match leader.len() {
                     1 => attempt.await,
                     _ => timeout(self.answer_max, attempt).await.unwrap_or_else(|_| {
@@ -165,7 +168,7 @@ impl LearnerSide {
         }
     }
 
-    /// One attempt at each address of one place.
+    /// Tries once to connect and authenticate at each IP address that `target` resolves to.
     async fn attempt(&self, place: &HostPort) -> Result<PeerStream, Missed> {
         let addresses = quorate_dns::addresses(&place.host, place.port).await;
         let mut last = Missed::default();
@@ -259,7 +262,7 @@ mod tests {
         let leader = at(listener.local_addr().unwrap());
         let side = side();
         let accepting = async {
-            // Once the first attempt is over.
+            // Start accepting only after the first connection attempt has timed out.
             sleep(connect::ANSWER_MAX).await;
             let mut accepted = Vec::new();
             loop {

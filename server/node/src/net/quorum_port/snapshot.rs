@@ -1,5 +1,7 @@
-//! The stream that follows a SNAP packet. Both ends tell their core that it moves, so that a large state may take
-//! longer than `initLimit`, while a stream that stalls still times out.
+//! Sends and receives the snapshot stream that follows a SNAP packet.
+//!
+//! Both sides report progress to their core, so a large snapshot may take longer than `initLimit`, while a stalled
+//! transfer still times out.
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::AsyncRead;
@@ -14,7 +16,7 @@ use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
 use super::{BYTES_PAUSE, read_more};
 use crate::net::messages::PeerMessage;
 
-/// Tells the core from time to time that a link carries bytes.
+/// Periodically reports to the core that a snapshot transfer is making progress on a link.
 #[derive(Debug)]
 pub(crate) struct Activity {
     link: LinkId,
@@ -33,14 +35,15 @@ impl Activity {
 
     fn report(&mut self) {
         let message = PeerMessage::Input(Input::LinkBytes { link: self.link });
-        // If the queue is full, the next piece tries again.
+        // If the core's channel is full, the report is retried with the next piece of the snapshot.
         if self.reported.elapsed() >= BYTES_PAUSE && self.to_core.try_send(message).is_ok() {
             self.reported = Instant::now();
         }
     }
 }
 
-/// The stream of a state. A piece is asked for only when the learner has read earlier ones.
+/// Serializes `state` lazily as a snapshot stream, ending with the signature. Pieces are produced only as fast as the
+/// learner reads them.
 pub(crate) fn pieces(
     state: &Database,
     mut activity: Activity,
@@ -51,7 +54,7 @@ pub(crate) fn pieces(
     all.inspect(move |_| activity.report())
 }
 
-/// Reads a stream with its signature and builds the tree as it comes.
+/// Reads a snapshot stream, builds the database incrementally, and checks the trailing signature.
 pub(super) async fn receive<R: AsyncRead + Unpin>(
     reader: &mut R,
     buf: &mut BytesMut,
@@ -90,7 +93,7 @@ pub(super) async fn receive<R: AsyncRead + Unpin>(
 mod tests {
     use super::*;
 
-    /// One whose next report is due, and the queue of the core.
+    /// Returns a progress reporter whose next report is due, and the receiver that stands in for the core.
     fn activity() -> (Activity, mpsc::Receiver<PeerMessage>) {
         let (to_core, core) = mpsc::channel(8);
         let mut activity = Activity::new(LinkId(2), to_core);

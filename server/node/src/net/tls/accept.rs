@@ -1,4 +1,4 @@
-//! Handshakes: one per connection, bounded in number and time, each failure with its reason.
+//! Server-side TLS handshakes with clients, with a concurrency limit, a timeout, and a reason for each failure.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,49 +18,49 @@ use super::verifier::explained;
 use crate::config::Settings;
 use crate::observability::metrics::{Limit, Metrics};
 
-/// First byte of a TLS record with a handshake message (RFC 8446, 5.1). A ConnectRequest begins with
-/// 0 and a four-letter word with a letter.
+/// First byte of a TLS handshake record (RFC 8446, 5.1). Unambiguous on the client port: a `ConnectRequest` starts with
+/// 0, and a four-letter word with a letter.
 const HANDSHAKE: u8 = 0x16;
 
-/// What Netty, under Apache's server, gives a handshake.
+/// Timeout for a TLS handshake. The same as Netty's, which Apache ZooKeeper uses.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
-/// Turns accepted sockets into TLS connections.
+/// Performs TLS handshakes on accepted client sockets, and limits how many run concurrently.
 #[derive(Debug)]
 pub struct TlsAcceptor {
-    /// Keys and rules of the moment.
+    /// The current TLS configuration, which is replaced when certificates are reloaded.
     pub contexts: Arc<Contexts>,
     places: Option<Semaphore>,
 }
 
-/// A connection after its handshake.
+/// A client connection that has completed its TLS handshake.
 #[derive(Debug)]
 pub struct Accepted {
-    /// The connection.
+    /// The encrypted stream.
     pub stream: TlsStream<TcpStream>,
-    /// What the client's certificate proves; empty without one.
+    /// The `x509` identity from the client's certificate. Empty if the client presented none.
     pub identities: Vec<Id>,
 }
 
-/// Why a connection did not come about.
+/// The reason why a TLS handshake with a client failed.
 #[derive(Debug, Error)]
 pub enum Refusal {
-    /// `netty.server.outstandingHandshake.limit`.
+    /// The number of concurrent handshakes has reached `netty.server.outstandingHandshake.limit`.
     #[error("too many TLS handshakes at once (netty.server.outstandingHandshake.limit)")]
     TooMany,
-    /// The client took too long.
+    /// The client did not complete the handshake in time.
     #[error("the handshake was not finished within {} s", HANDSHAKE_MAX.as_secs())]
     Slow,
-    /// Its certificate, or that it shows none.
+    /// The client's certificate was rejected, or a required certificate was not presented.
     #[error("{0}")]
     Unknown(String),
-    /// Anything else.
+    /// The handshake failed for another reason, such as a protocol or I/O error.
     #[error("{0}")]
     Failed(String),
 }
 
 impl TlsAcceptor {
-    /// An acceptor with the limits of `settings`.
+    /// Creates an acceptor with the limit on concurrent handshakes from `settings`.
     #[must_use]
     pub fn new(contexts: Arc<Contexts>, settings: &Settings) -> Self {
         let places = settings
@@ -73,16 +73,17 @@ impl TlsAcceptor {
         }
     }
 
-    /// Whether a connection that begins with this byte speaks TLS.
+    /// Whether a connection whose first byte is `first` is starting a TLS handshake.
     #[must_use]
     pub fn is_tls(first: u8) -> bool {
         first == HANDSHAKE
     }
 
-    /// Does the handshake and reads the client's identity.
+    /// Performs the TLS handshake within the concurrency limit, extracts the client's identity, and updates the
+    /// metrics.
     ///
     /// # Errors
-    /// The client is not let in.
+    /// Fails if too many handshakes are in progress, or if the handshake fails or times out.
     pub async fn accept(&self, stream: TcpStream, metrics: &Metrics) -> Result<Accepted, Refusal> {
         let _place = match &self.places {
             Some(places) => Some(places.try_acquire().map_err(|_| {
@@ -106,10 +107,10 @@ impl TlsAcceptor {
 }
 
 impl Contexts {
-    /// Does the handshake by the keys and rules of the moment, and reads the client's identity.
+    /// Performs a server-side TLS handshake with the current configuration, and extracts the client's identity.
     ///
     /// # Errors
-    /// The client is not let in.
+    /// Fails if the handshake fails or times out, or if the client's certificate is rejected.
     pub async fn accept(&self, stream: TcpStream) -> Result<Accepted, Refusal> {
         let from = stream.peer_addr();
         let context = self.present();
@@ -142,12 +143,13 @@ impl Contexts {
     }
 }
 
-/// As `X509AuthenticationProvider.handleAuthentication`.
+/// Derives the client's `x509` identity from its certificate's subject, like Apache's
+/// `X509AuthenticationProvider.handleAuthentication`.
 fn identities(certificate: &[u8]) -> Result<Vec<Id>, Refusal> {
     let subject = Certificate::parse(certificate).and_then(|c| name::rfc2253(c.subject));
     let subject = subject.ok_or_else(|| {
         Refusal::Failed("cannot read the subject of the client certificate".into())
     })?;
-    // Whether that is the superuser is seen where the identities are used.
+    // The subject is compared with the configured superuser later, where the identities are used.
     Ok(vec![Id::new("x509", &subject)])
 }

@@ -1,4 +1,4 @@
-//! Names for the keys and signatures that are not supported, so that a refusal gives its true cause.
+//! Identifies unsupported key and signature algorithms in certificates, so that error messages name the real cause.
 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
@@ -6,10 +6,10 @@ use x509_parser::public_key::PublicKey;
 
 const RSA_PSS: &str = "1.2.840.113549.1.1.10";
 
-/// P-256, P-384 and P-521.
+/// OIDs of the supported elliptic curves: P-256, P-384 and P-521.
 const CURVES: [&str; 3] = ["1.2.840.10045.3.1.7", "1.3.132.0.34", "1.3.132.0.35"];
 
-/// What follows the subject of a certificate whose key is not supported.
+/// If the certificate's public key is unsupported, returns the explanation as a phrase to follow "the certificate".
 pub(super) fn unsupported_key(der: &[u8]) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let key = certificate.public_key();
@@ -42,7 +42,8 @@ pub(super) fn unsupported_key(der: &[u8]) -> Option<String> {
     ))
 }
 
-/// The same for a signature, after its verification has failed.
+/// If the certificate's signature algorithm is unsupported, returns the explanation as a phrase to follow "the
+/// certificate". Only meaningful after verification has failed.
 pub(super) fn unsupported_signature(der: &[u8]) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let oid = certificate.signature_algorithm.algorithm.to_id_string();

@@ -1,6 +1,6 @@
-//! The few fields of an X.509 certificate that are shown to people or become an identity.
+//! Extracts the X.509 certificate fields that are needed for log messages and client identities.
 //!
-//! What makes a certificate good is not decided here but in `trusted`.
+//! Certificate validation is in the `trust_store` module.
 
 use jiff::SignedDuration;
 use jiff::civil::date;
@@ -10,23 +10,23 @@ use x509_parser::time::ASN1Time;
 
 use super::der::{SEQUENCE, expect};
 
-/// Fields of a certificate, in their encoded form where they are names.
+/// Selected fields of an X.509 certificate. Names are kept DER-encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Certificate<'a> {
-    /// Content of the issuer's name: its RDNs.
+    /// The DER-encoded RDNs of the issuer name, without the outer SEQUENCE header.
     pub(super) issuer: &'a [u8],
-    /// Content of the subject's name: its RDNs.
+    /// The DER-encoded RDNs of the subject name, without the outer SEQUENCE header.
     pub(super) subject: &'a [u8],
-    /// The subject's public key with its algorithm, all of the element.
+    /// The complete DER-encoded `SubjectPublicKeyInfo`.
     pub(super) public_key: &'a [u8],
-    /// First second in which it is good, since 1970; negative times count as 0.
+    /// Start of the validity period, in Unix seconds. Times before 1970 become 0.
     pub(super) not_before: u64,
-    /// Last second in which it is good, since 1970.
+    /// End of the validity period, inclusive, in Unix seconds.
     pub(super) not_after: u64,
 }
 
 impl<'a> Certificate<'a> {
-    /// Reads one; `None` when it is not as the standard says.
+    /// Parses a DER certificate. Returns `None` if it is malformed.
     pub(super) fn parse(der: &'a [u8]) -> Option<Self> {
         let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
         let fields = parser.parse(der).ok()?.1.tbs_certificate;
@@ -42,9 +42,10 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// A time since 1970 as `2026-11-24T22:15:00Z`.
+/// Formats Unix seconds as a UTC time, such as `2026-11-24T22:15:00Z`.
 pub(super) fn time_text(seconds: u64) -> String {
-    // Certificates may end in the last second of 9999, which no `Timestamp` can hold.
+    // Use a civil date-time: certificates may expire in the last second of 9999, which `jiff::Timestamp` cannot
+    // represent.
     let since = SignedDuration::from_secs(i64::try_from(seconds).unwrap_or(i64::MAX));
     let time = date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since);
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()

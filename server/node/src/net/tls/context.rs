@@ -1,4 +1,4 @@
-//! One rustls configuration made of files, and the place where the present one is found.
+//! Builds rustls configurations from key and trust store files, and holds the current one so that it can be reloaded.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -21,27 +21,28 @@ use super::verifier::Verifier;
 use crate::config::{ClientAuth, TlsSettings, TlsVersion};
 use crate::observability::metrics::Validity;
 
-/// A configuration and what it is made of.
+/// The rustls server and client configurations, with the files and certificates that they were built from.
 pub(super) struct Context {
-    /// For new connections.
+    /// The rustls configuration for incoming connections.
     pub(super) config: Arc<ServerConfig>,
-    /// For connections that this server makes, where it makes any.
+    /// The rustls configuration for outgoing connections. `None` if this server does not dial with TLS.
     pub(super) client: Option<Arc<ClientConfig>>,
-    /// What the configuration was made from.
+    /// The file contents that this context was built from, kept to detect changes.
     pub(super) files: Files,
-    /// `None` if no certificate of the other side is checked.
+    /// The trust store. `None` if remote certificates are not verified.
     trusted: Option<Arc<Trusted>>,
-    /// The server's own certificates.
+    /// The server's own certificate chain, leaf first.
     pub(super) chain: Vec<CertificateDer<'static>>,
-    /// Subject of the server's certificate.
+    /// Subject of the server's certificate, in RFC 2253 form.
     pub(super) subject: String,
-    /// First and last second of this certificate, since 1970.
+    /// Start of the validity period of the server's certificate, in Unix seconds.
     pub(super) not_before: u64,
+    /// End of the validity period of the server's certificate, in Unix seconds.
     pub(super) not_after: u64,
 }
 
 impl Context {
-    /// Makes one.
+    /// Builds the rustls configurations from the contents of the key and trust stores.
     pub(super) fn build(settings: &TlsSettings, files: Files) -> Result<Self, StoreError> {
         let bad = |why: String| StoreError::content(files.chain_path(), why);
         let provider = CryptoProvider {
@@ -89,8 +90,8 @@ impl Context {
             None => None,
         };
         let mut config = builder.with_cert_resolver(own);
-        // A resumed session would not show its certificate again, which may have expired or lost
-        // its authority since. Connections here last for days; a full handshake costs nothing.
+        // Disable session resumption: a resumed session does not present its certificate again, which may have expired
+        // or become untrusted since. Connections last for days, so full handshakes cost little.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Self {
@@ -105,7 +106,7 @@ impl Context {
         })
     }
 
-    /// The hosts that a validated chain is for.
+    /// Returns the host names and IP addresses that an already validated certificate chain is valid for.
     pub(super) fn hosts(&self, chain: &[CertificateDer<'_>]) -> Hosts {
         self.trusted
             .as_ref()
@@ -113,7 +114,7 @@ impl Context {
             .unwrap_or_default()
     }
 
-    /// Why clients would refuse the server's own certificate at this moment.
+    /// Returns an error message if the server's own certificate has expired.
     pub(super) fn expired(&self) -> Option<String> {
         let ended = (self.not_after < UnixTime::now().as_secs()).then(|| time_text(self.not_after));
         ended.map(|at| {
@@ -125,7 +126,7 @@ impl Context {
     }
 }
 
-/// Pairs the server's chain with its private key, after checking that they belong together.
+/// Pairs the server's certificate chain with its private key, after checking that they match.
 fn certified_key(
     chain: &[CertificateDer<'static>],
     key: PrivateKeyDer<'static>,
@@ -140,7 +141,7 @@ fn certified_key(
         .key_provider
         .load_private_key(key)
         .map_err(|e| format!("{mismatch}: {e}"))?;
-    // rustls's own check parses the whole certificate and refuses X.509 version 1, which Apache serves.
+    // Compare the public keys here: rustls's own check rejects X.509 version 1 certificates, which Apache accepts.
     let matches = |public: SubjectPublicKeyInfoDer<'_>| *public == *own.public_key;
     if !key.public_key().is_none_or(matches) {
         return Err(mismatch.into());
@@ -148,7 +149,8 @@ fn certified_key(
     Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
 }
 
-/// The verifier of the other side's certificates; `None` if none is checked.
+/// Builds the verifier for remote certificates. Returns `None` if they are not verified or no trust store is
+/// configured.
 fn verifier(
     settings: &TlsSettings,
     files: &Files,
@@ -173,7 +175,7 @@ fn versions(wanted: &[TlsVersion]) -> Vec<&'static rustls::SupportedProtocolVers
     wanted.iter().map(rustls).collect()
 }
 
-/// The suites of these names, all of them when none is named.
+/// Returns the supported cipher suites that are listed in `names`, or all of them if `names` is empty.
 fn suites(names: &[String]) -> Vec<SupportedCipherSuite> {
     let all = aws_lc_rs::ALL_CIPHER_SUITES.iter().copied();
     let wanted = |suite: &SupportedCipherSuite| {
@@ -183,9 +185,10 @@ fn suites(names: &[String]) -> Vec<SupportedCipherSuite> {
     all.filter(wanted).collect()
 }
 
-/// The configuration of the moment; connections that began with an older one keep it.
+/// Holds the current TLS context, which is swapped when certificates are reloaded. Established connections keep the
+/// context that they started with.
 pub struct Contexts {
-    /// What it is made by.
+    /// The TLS settings from which each context is built.
     pub(super) settings: TlsSettings,
     present: RwLock<Arc<Context>>,
 }
@@ -199,13 +202,14 @@ impl std::fmt::Debug for Contexts {
 }
 
 impl Contexts {
-    /// Reads the files for the first time.
+    /// Loads the key and trust stores and builds the initial TLS context.
     ///
     /// # Errors
-    /// They cannot be used.
+    /// Fails if a file cannot be read or its contents are invalid.
     pub fn open(settings: TlsSettings) -> Result<Self, StoreError> {
         let first = Context::build(&settings, Files::read(&settings)?)?;
-        // Not a reason to stay down: peers count on this server, and a renewal is taken when it comes.
+        // Start even if the certificate has expired: peers depend on this server, and a renewed certificate is loaded
+        // when it appears.
         if let Some(why) = first.expired() {
             warn!("TLS: {why}");
         }
@@ -215,7 +219,7 @@ impl Contexts {
         })
     }
 
-    /// Subject of the server's certificate, in quotes, and when it ends.
+    /// Returns the quoted subject and the expiry time of the server's certificate, for the log.
     #[must_use]
     pub fn own_certificate(&self) -> (String, String) {
         let present = self.present();
@@ -225,7 +229,7 @@ impl Contexts {
         )
     }
 
-    /// Shows when the certificate of the moment is good.
+    /// Sets the `validity` metrics to the validity period of the current certificate.
     pub fn show_validity(&self, validity: &Validity) {
         let present = self.present();
         validity.not_before.set(present.not_before);

@@ -1,28 +1,27 @@
-//! Elements of DER, for the parts of keys and key stores that no library reads.
+//! Minimal DER parsing and encoding, for the parts of keys and key stores that no library handles.
 
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
-/// Tag of a number.
+/// DER tag of an `INTEGER`.
 pub(super) const INTEGER: u8 = 0x02;
-/// Tag of bytes.
+/// DER tag of an `OCTET STRING`.
 pub(super) const OCTET_STRING: u8 = 0x04;
-/// Tag of an object identifier.
+/// DER tag of an `OBJECT IDENTIFIER`.
 pub(super) const OID: u8 = 0x06;
-/// Tag of a sequence.
+/// DER tag of a `SEQUENCE`.
 pub(super) const SEQUENCE: u8 = 0x30;
 
-/// One element of DER.
+/// A DER tag-length-value element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Element<'a> {
-    /// Its tag.
     pub(super) tag: u8,
-    /// Its content.
+    /// The element's value, without tag and length.
     pub(super) content: &'a [u8],
-    /// All of it, tag and length included.
+    /// The element's complete encoding, including tag and length.
     pub(super) raw: &'a [u8],
 }
 
-/// Takes the first element; gives what follows it.
+/// Parses the first DER element, and returns it with the remaining bytes.
 pub(super) fn next(der: &[u8]) -> Option<(Element<'_>, &[u8])> {
     let (rest, element) = Any::from_der(der).ok()?;
     let raw = der.get(..der.len() - rest.len())?;
@@ -30,13 +29,13 @@ pub(super) fn next(der: &[u8]) -> Option<(Element<'_>, &[u8])> {
     Some((Element { tag, content, raw }, rest))
 }
 
-/// Takes the first element when it has this tag: its content and what follows it.
+/// Parses the first DER element if it has `tag`, and returns its content with the remaining bytes.
 pub(super) fn expect(tag: u8, der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (element, rest) = next(der)?;
     (element.tag == tag).then_some((element.content, rest))
 }
 
-/// Encodes an element whose content is the concatenation of `parts`.
+/// DER-encodes an element whose content is the concatenation of `parts`.
 pub(super) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let len = content

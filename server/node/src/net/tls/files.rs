@@ -1,8 +1,9 @@
-//! The files that TLS lives on: read whole, compared whole, decoded by need.
+//! Reads key stores, trust stores and revocation lists. Files are read and compared as raw bytes, and decoded only when
+//! needed.
 //!
-//! Source: `FileKeyStoreLoader` and its kinds in Apache ZooKeeper 3.9: the key store is one file with the
-//! private key and its certificates, own one first, as text or as a store of Java. A directory stands for a
-//! Kubernetes secret of type `kubernetes.io/tls`, mounted as it is.
+//! Mirrors `FileKeyStoreLoader` and its subclasses in Apache ZooKeeper 3.9: a key store is one PEM, JKS or PKCS#12 file
+//! with the private key and its certificate chain, leaf first. A directory is treated as a mounted Kubernetes Secret of
+//! type `kubernetes.io/tls`.
 
 use std::fs::File;
 use std::io::Read;
@@ -20,32 +21,32 @@ use super::{jks, pem, pkcs12};
 use crate::config::{StoreFile, StoreKind, StorePassword, TlsSettings};
 use crate::text_file::text_of;
 
-/// Larger than any set of certificates; a wrong file in its place must not fill the memory.
+/// Maximum size of a key or trust store in bytes, so that a wrongly configured file cannot exhaust memory.
 const FILE_LEN_MAX: u64 = 4 << 20;
 
-/// Enough for the revocation lists of some hundred thousand certificates.
+/// Maximum size of the CRL file in bytes, enough for several hundred thousand revoked certificates.
 const REVOCATIONS_LEN_MAX: u64 = 32 << 20;
 
-/// Longer than any password. It is hashed again and again.
+/// Maximum size of a password file in bytes. Small, because key derivation hashes the password many times.
 const PASSWORD_LEN_MAX: u64 = 4096;
 
-/// Why keys and certificates cannot be used.
+/// A failure to load a key store, trust store or revocation list.
 #[derive(Debug, Error)]
 pub enum StoreError {
-    /// A file cannot be read.
+    /// A key store, trust store, password or CRL file cannot be read.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Path of the file or directory.
+        /// Path of the file that could not be read.
         path: PathBuf,
-        /// As the system says it.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// A file is not what it should be.
+    /// A file's contents are invalid or unsupported.
     #[error("{}: {why}", path.display())]
     Content {
-        /// Path of the file or directory.
+        /// Path of the invalid file.
         path: PathBuf,
-        /// What is wrong.
+        /// Description of the problem, often with a remedy.
         why: String,
     },
 }
@@ -59,14 +60,14 @@ impl StoreError {
     }
 }
 
-/// A file's path and what is in it.
+/// A file's path and raw bytes.
 #[derive(Clone, PartialEq, Eq)]
 struct Content {
     path: PathBuf,
     raw: Vec<u8>,
 }
 
-/// A file of keys or certificates, and what opens it.
+/// A key or trust store file, with its configured type and password.
 #[derive(Clone, PartialEq, Eq)]
 struct Store {
     content: Content,
@@ -75,18 +76,18 @@ struct Store {
     password: Option<Secret>,
 }
 
-/// All files of one TLS configuration, as they were at one moment.
+/// A snapshot of the contents of all files of one TLS configuration.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Files {
     key: Store,
-    /// The certificates, where they are not in the file of the key.
+    /// The certificate chain, if it is in a separate file from the key (`tls.crt` of a Secret).
     chain: Option<Content>,
     trust: Option<Store>,
     revocations: Option<Content>,
 }
 
 impl Files {
-    /// Reads them all.
+    /// Reads all TLS files that `settings` names.
     pub(super) fn read(settings: &TlsSettings) -> Result<Self, StoreError> {
         let own = &settings.key_store;
         let trust = settings.trust_store.as_ref();
@@ -105,12 +106,12 @@ impl Files {
         })
     }
 
-    /// The file with the server's certificate.
+    /// Returns the path of the file that contains the server's certificate.
     pub(super) fn chain_path(&self) -> &Path {
         &self.chain.as_ref().unwrap_or(&self.key.content).path
     }
 
-    /// The server's certificates and its private key, decrypted.
+    /// Decodes the server's certificate chain and decrypts its private key.
     pub(super) fn identity(&self) -> Result<Identity, StoreError> {
         let store = &self.key;
         match store.form()? {
@@ -126,7 +127,7 @@ impl Files {
         }
     }
 
-    /// The revocation lists: several in PEM, or one in DER. Empty only if revocation is not checked.
+    /// Parses the certificate revocation lists: several in PEM, or one in DER. Empty only if revocation is not checked.
     pub(super) fn revocations(&self) -> Result<Vec<CertRevocationList<'static>>, StoreError> {
         let Some(Content { path, raw }) = &self.revocations else {
             return Ok(Vec::new());
@@ -153,7 +154,7 @@ impl Files {
         lists.iter().map(parse).collect()
     }
 
-    /// The certificates that may sign others, and the file that has them.
+    /// Returns the trust store's path and its trusted certificates, or `None` if no trust store is configured.
     pub(super) fn trusted(
         &self,
     ) -> Result<Option<(&Path, Vec<CertificateDer<'static>>)>, StoreError> {
@@ -170,7 +171,7 @@ impl Files {
 }
 
 impl Store {
-    /// Reads it, or the file of this name if it is a directory.
+    /// Reads a store and its password. If the configured path is a directory, reads the file `in_directory` inside it.
     fn read(file: &StoreFile, in_directory: &str) -> Result<Self, StoreError> {
         let path = match file.path.is_dir() {
             true => file.path.join(in_directory),
@@ -201,7 +202,7 @@ impl Store {
         self.password.as_ref().map(|password| password.0.as_str())
     }
 
-    /// What it is by its content, which what it is said to be must not contradict.
+    /// Detects the store's format from its contents. Fails if that contradicts the configured type.
     fn form(&self) -> Result<Form, StoreError> {
         let family = self.family;
         let form = form::of(&self.content.raw, &self.content.path).map_err(|e| self.error(e))?;
@@ -222,7 +223,7 @@ impl Store {
         Err(self.error(why))
     }
 
-    /// What `open` finds in it with its password.
+    /// Calls `open` with the store's bytes and password, and converts a failure into an error that names the file.
     fn opened<T>(&self, open: impl Fn(&[u8], &str) -> Result<T, Fault>) -> Result<T, StoreError> {
         let password = self.password();
         open(&self.content.raw, password.unwrap_or_default()).map_err(|fault| {

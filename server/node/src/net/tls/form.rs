@@ -1,7 +1,7 @@
-//! What a file of keys or certificates is, by what is in it.
+//! Detects the format of a key or trust store from its contents.
 //!
-//! Names do not tell: keytool of Java 9 and later writes PKCS#12 into `keystore.jks`, and Java reads either under
-//! both names.
+//! File names are unreliable: since Java 9, keytool writes PKCS#12 even to `keystore.jks`, and Java reads either format
+//! under either name.
 
 use std::path::Path;
 
@@ -10,27 +10,28 @@ use super::der::{INTEGER, SEQUENCE, expect, next};
 use super::jks;
 use crate::config::of_bouncy_castle;
 
-/// First bytes of a store of type JCEKS.
+/// Magic bytes at the start of a JCEKS store.
 const JCEKS: [u8; 4] = [0xce; 4];
 
-/// Version 3, with which each PKCS#12 store begins.
+/// The version number, 3, with which every PKCS#12 store begins.
 const PKCS12_VERSION: &[u8] = &[3];
 
-/// Length in the form of BER that DER does without.
+/// The length byte that marks an indefinite length, which BER allows and DER forbids.
 const INDEFINITE: u8 = 0x80;
 
-/// A form that is read.
+/// A supported key or trust store format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// Text, whatever it says.
+    /// PEM, assumed for any file that is not recognized as binary.
     Pem,
-    /// Java's own.
+    /// Java KeyStore (JKS).
     Jks,
-    /// RFC 7292.
+    /// PKCS#12 (RFC 7292).
     Pkcs12,
 }
 
-/// The form of the file at `path`; or what it is otherwise, and what to do.
+/// Detects the format of `raw`, read from `path`. For an unsupported format, the error explains how to convert the
+/// file.
 pub(super) fn of(raw: &[u8], path: &Path) -> Result<Form, String> {
     let at = path.display();
     if raw.starts_with(&jks::MAGIC) {
@@ -42,7 +43,8 @@ pub(super) fn of(raw: &[u8], path: &Path) -> Result<Form, String> {
              -srcstoretype JCEKS -destkeystore store.p12 -deststoretype PKCS12"
         ));
     }
-    // DER of this size has the length of its length first, and no text has such a character there.
+    // A DER store is long enough to need a long-form length, so its second byte is at least 0x80, which rules out ASCII
+    // text.
     let length = match raw {
         [SEQUENCE, length, ..] if *length >= INDEFINITE => *length,
         _ => return Ok(Form::Pem),

@@ -1,7 +1,7 @@
 //! Host name verification, as in Java's `HostnameChecker` and in `ZKTrustManager` of Apache ZooKeeper 3.9.
 //!
-//! A dialed host must be in the certificate. For an incoming connection, the certificate must have its source address, or
-//! a name from reverse DNS that resolves to that address again.
+//! For an outgoing connection, the certificate must name the dialed host. For an incoming connection, it must contain
+//! the source address, or a reverse DNS name that resolves back to that address.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,19 +16,19 @@ use super::name::for_log;
 use super::trusted::Trusted;
 use crate::config::ClientHosts;
 
-/// The longest time for all DNS lookups of one check.
+/// Total timeout for the DNS lookups of one host name verification.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
 
-/// The most names of an address that are tried.
+/// Maximum number of reverse DNS names that are tried for one address.
 const NAMES_MAX: usize = 8;
 
-/// The hosts that a certificate is valid for.
+/// The DNS names and IP addresses that a certificate is valid for.
 #[derive(Debug, Default)]
 pub(super) struct Hosts {
-    /// They may have a wildcard in their first label.
+    /// DNS names, which may contain a wildcard in the first label.
     names: Vec<String>,
     addresses: Vec<IpAddr>,
-    /// X.509 version 1 has no alternative names.
+    /// Whether the certificate is X.509 version 1, which cannot have subject alternative names.
     pub(super) is_version_one: bool,
 }
 
@@ -37,7 +37,8 @@ fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
 }
 
 impl Hosts {
-    /// The hosts of the first certificate of a chain.
+    /// Extracts the hosts of a chain's leaf certificate from its subject alternative names, falling back to its common
+    /// name.
     pub(super) fn of(chain: &[CertificateDer<'_>], trusted: &Trusted) -> Self {
         let mut hosts = Self::default();
         let Some((der, intermediates)) = chain.split_first() else {
@@ -63,7 +64,8 @@ impl Hosts {
                     .extend(<[u8; 16]>::try_from(*bytes).map(IpAddr::from));
             }
         }
-        // Path validation applies name constraints only to alternative names, so a common name would evade them.
+        // Use the common name only if no issuer has name constraints. Path validation applies those only to alternative
+        // names, so a common name would evade them.
         let is_unconstrained =
             |der: &&[u8]| parse(der).is_some_and(|ca| matches!(ca.name_constraints(), Ok(None)));
         let common_name = leaf
@@ -94,7 +96,7 @@ impl Hosts {
         }
     }
 
-    /// Checks the host that was dialed. The error follows the words "the certificate".
+    /// Checks that the certificate is valid for the dialed `host`. The error is a phrase to follow "the certificate".
     pub(super) fn check_dialed(&self, host: &str) -> Result<(), String> {
         if self.has(host) {
             return Ok(());
@@ -107,7 +109,8 @@ impl Hosts {
         ))
     }
 
-    /// Checks the source address of an incoming connection. The error follows the words "the certificate".
+    /// Checks that the certificate is valid for an incoming connection's source address. The error is a phrase to
+    /// follow "the certificate".
     pub(super) async fn check_source(
         &self,
         address: IpAddr,
@@ -146,13 +149,15 @@ impl Hosts {
     }
 }
 
-/// The owner of an address controls its reverse name, but not the addresses of that name.
+/// Whether `name` resolves to `address`. This confirms a reverse DNS name, which the owner of an address can set to
+/// anything.
 async fn resolves_to(name: &str, address: IpAddr) -> bool {
     let found = quorate_dns::addresses(name, 0).await;
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
-/// A wildcard matches any part of the first label, and needs further labels.
+/// Matches `host` against a certificate's DNS name. A wildcard matches any part of the first label, and only in names
+/// with more labels.
 fn matches_name(pattern: &str, host: &str) -> bool {
     let [pattern, host] =
         [pattern, host].map(|name| name.trim_end_matches('.').to_ascii_lowercase());
@@ -216,7 +221,7 @@ mod tests {
                 .unwrap_err();
             assert!(why.contains("not valid for its address 127.0.0.1"), "{why}");
         }
-        // Every machine's /etc/hosts has this name.
+        // This test relies on `/etc/hosts` mapping 127.0.0.1 to `localhost`.
         let localhost = hosts(&["localhost"], &[]);
         localhost
             .check_source(from, ClientHosts::ByName)

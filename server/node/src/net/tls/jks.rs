@@ -1,10 +1,10 @@
-//! Key stores of type JKS, which keytool made by default up to Java 8.
+//! Parser for JKS key stores, keytool's default format up to Java 8.
 //!
-//! Source: `JavaKeyStore.engineLoad` and `KeyProtector` of OpenJDK. The crates that read this format take lengths
-//! on trust and know passwords of ASCII only, so it is read here; nothing is decoded that the file does not have.
+//! Follows `JavaKeyStore.engineLoad` and `KeyProtector` of OpenJDK. The existing crates trust length fields and support
+//! only ASCII passwords. This parser checks every length against the remaining input.
 //!
 //! ```text
-//!   magic, version, count, entries .., SHA-1 of (password, "Mighty Aphrodite", all before)
+//!   magic, version, count, entries .., SHA-1 of (password, "Mighty Aphrodite", all preceding bytes)
 //!   entry: 1, alias, date, protected key, count, certificates ..   or   2, alias, date, certificate
 //! ```
 
@@ -14,16 +14,16 @@ use sha1::{Digest, Sha1};
 use super::der::{OCTET_STRING, SEQUENCE, expect};
 use super::stores::{Fault, Identity, only_key};
 
-/// First bytes of such a store.
+/// Magic bytes at the start of a JKS store.
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
-/// SHA-1 has so many bytes, and so has the salt.
+/// Length in bytes of a SHA-1 digest, and of the salt of a protected key.
 const BLOCK: usize = 20;
 
-/// 1.3.6.1.4.1.42.2.17.1.1, Sun's way to protect a key, as an element of DER.
+/// The DER-encoded OID 1.3.6.1.4.1.42.2.17.1.1 of Sun's proprietary key protection algorithm.
 const KEY_PROTECTOR: [u8; 12] = [6, 10, 0x2b, 6, 1, 4, 1, 0x2a, 2, 0x11, 1, 1];
 
-/// The server's own key and certificates.
+/// Extracts the server's private key and certificate chain from a JKS store.
 pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
     let password = characters(password);
     let Entries { keys, .. } = entries(raw, &password)?;
@@ -38,7 +38,7 @@ pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
     })
 }
 
-/// The authorities.
+/// Extracts the trusted certificates from a JKS store.
 pub(super) fn trusted(raw: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, Fault> {
     let Entries { trusted, .. } = entries(raw, &characters(password))?;
     if trusted.is_empty() {
@@ -55,7 +55,7 @@ struct Entries<'a> {
     trusted: Vec<CertificateDer<'static>>,
 }
 
-/// All entries, once the password is found to be right.
+/// Parses all entries of a JKS store, and verifies the password against the store's integrity digest.
 fn entries<'a>(raw: &'a [u8], password: &[u8]) -> Result<Entries<'a>, Fault> {
     let damaged = || Fault::Unreadable("it is damaged or incomplete".into());
     let mut input = Input(raw);
@@ -69,7 +69,7 @@ fn entries<'a>(raw: &'a [u8], password: &[u8]) -> Result<Entries<'a>, Fault> {
     Ok(found)
 }
 
-/// What is not read yet; each step takes what is there or gives up.
+/// A cursor over the unread bytes of a JKS store. Each method returns `None` if the input is too short.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -92,7 +92,7 @@ impl<'a> Input<'a> {
         Some(String::from_utf8_lossy(text).into_owned())
     }
 
-    /// Bytes with their length in front.
+    /// Reads a byte string with a four-byte length prefix.
     fn block(&mut self) -> Option<&'a [u8]> {
         let len = self.number()?;
         self.take(usize::try_from(len).ok()?)
@@ -130,7 +130,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// A password as Java's `char`s, two bytes each.
+/// Encodes a password as big-endian UTF-16, the layout of Java's `char` array.
 fn characters(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
@@ -143,7 +143,7 @@ fn sha1(parts: &[&[u8]]) -> [u8; BLOCK] {
     digest.finalize().into()
 }
 
-/// Takes the protection off a key, which is PKCS#8 then; `None`: it has another password.
+/// Decrypts a JKS-protected private key to PKCS#8. Returns `None` if the password is wrong or the data is malformed.
 fn key(protected: &[u8], password: &[u8]) -> Option<Vec<u8>> {
     let (info, _) = expect(SEQUENCE, protected)?;
     let (algorithm, rest) = expect(SEQUENCE, info)?;

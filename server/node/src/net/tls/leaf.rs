@@ -1,8 +1,8 @@
-//! An end-entity certificate, rewritten into a form that webpki accepts.
+//! Rewrites an end-entity certificate into a form that webpki accepts.
 //!
-//! Java accepts end-entity certificates that webpki does not: X.509 version 1, those that are marked as a CA, those for
-//! any extended key usage, and those with critical policies. The rewritten certificate has version 3 and lacks these
-//! extensions. Its signature is still verified over the original bytes, so webpki does all other checks unchanged.
+//! Java accepts end-entity certificates that webpki rejects: X.509 version 1, certificates marked as a CA, those with
+//! `anyExtendedKeyUsage`, and those with critical policies. The rewritten certificate is version 3 and omits these
+//! extensions. Its signature is still verified over the original bytes, and webpki performs all other checks unchanged.
 
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
@@ -10,14 +10,15 @@ use rustls::pki_types::{
 
 use super::der::{OID, SEQUENCE, element, expect, next};
 
-/// The tags of the optional fields of a `TBSCertificate` (RFC 5280, 4.1).
+/// DER tags of the optional `version` and `extensions` fields of a `TBSCertificate` (RFC 5280, 4.1).
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
 
-/// The content of the field `version` for version 3.
+/// The DER encoding of the `version` value for X.509 version 3.
 const VERSION_3: &[u8] = &[2, 1, 2];
 
-/// Serial number, signature algorithm, issuer, validity, subject and public key.
+/// Number of mandatory `TBSCertificate` fields: serial number, signature algorithm, issuer, validity, subject and
+/// public key.
 const REQUIRED_FIELDS: usize = 6;
 
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
@@ -25,7 +26,7 @@ const POLICIES: &[u8] = &[0x55, 0x1d, 32];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
 const ANY_USAGE: &[u8] = &[0x55, 0x1d, 37, 0];
 
-/// The rewritten certificate.
+/// An end-entity certificate rewritten so that webpki accepts it, with the original signed bytes.
 #[derive(Debug)]
 pub(super) struct Leaf<'a> {
     pub(super) der: CertificateDer<'static>,
@@ -34,7 +35,7 @@ pub(super) struct Leaf<'a> {
 }
 
 impl<'a> Leaf<'a> {
-    /// Rewrites a certificate; `None` if it is malformed.
+    /// Rewrites a DER certificate into the form that webpki accepts. Returns `None` if it is malformed.
     pub(super) fn new(der: &'a [u8]) -> Option<Self> {
         let (certificate, []) = expect(SEQUENCE, der)? else {
             return None;
@@ -47,7 +48,7 @@ impl<'a> Leaf<'a> {
         }
         let required = fields.strip_suffix(rest)?;
         let mut extensions = Vec::new();
-        // Unique identifiers may come before the extensions.
+        // Skip the optional issuer and subject unique identifiers, which may precede the extensions.
         while !rest.is_empty() {
             let field;
             (field, rest) = next(rest)?;
@@ -67,7 +68,8 @@ impl<'a> Leaf<'a> {
         })
     }
 
-    /// `inner`, but with the original bytes for the signature of this certificate.
+    /// Wraps `inner` so that it verifies this certificate's signature over the original bytes instead of the rewritten
+    /// ones.
     pub(super) fn algorithm(
         &self,
         inner: &'static dyn SignatureVerificationAlgorithm,
@@ -76,7 +78,7 @@ impl<'a> Leaf<'a> {
     }
 }
 
-/// The field `extensions` without those that do not restrict an end entity in Java; empty if none is left.
+/// Re-encodes the `extensions` field without the extensions that Java ignores for an end entity. Empty if none remain.
 fn kept_extensions(field: &[u8]) -> Option<Vec<u8>> {
     let (mut rest, []) = expect(SEQUENCE, field)? else {
         return None;
@@ -98,7 +100,8 @@ fn kept_extensions(field: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-/// `fields` are an optional flag `critical`, and the encoded list of usages.
+/// Whether an extended key usage extension contains `anyExtendedKeyUsage`. `fields` is the optional `critical` flag
+/// followed by the encoded usages.
 fn allows_any_usage(fields: &[u8]) -> Option<bool> {
     let (first, rest) = next(fields)?;
     let value = next(rest).map_or(first, |(second, _)| second);
@@ -112,7 +115,8 @@ fn allows_any_usage(fields: &[u8]) -> Option<bool> {
     Some(false)
 }
 
-/// The rewritten bytes cannot pass for an issuer, because they have no basic constraints.
+/// A signature algorithm that substitutes the leaf's original bytes for its rewritten ones. The rewritten certificate
+/// cannot be abused as an issuer, because it has no basic constraints.
 #[derive(Debug)]
 struct OverOriginal<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,

@@ -1,17 +1,17 @@
-//! A distinguished name as the text that ACLs carry.
+//! Formats an X.500 distinguished name as the string that `x509` ACLs contain.
 //!
-//! Source: `X500Principal.getName()` of Java, by which Apache's `X509AuthenticationProvider` makes
-//! identities: RFC 2253, with Java's own choice of what is escaped. ACLs depend on every character,
-//! oddities included: all strings are read as UTF-8, whatever their type says.
+//! Matches Java's `X500Principal.getName()`, which Apache's `X509AuthenticationProvider` uses for identities: RFC 2253,
+//! with Java's escaping rules. ACLs depend on an exact match, so quirks are reproduced too: all strings are decoded as
+//! UTF-8, regardless of their ASN.1 type.
 
 use super::der::{Element, OID, SEQUENCE, expect, next};
 
 const SET: u8 = 0x31;
 
-/// UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
+/// DER tags of the string types: UTF8String, PrintableString, T61String, IA5String, GeneralString and BMPString.
 const STRINGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
-/// Attribute types with a keyword; all others are shown as numbers.
+/// The attribute OIDs that have an RFC 2253 keyword. All others are printed in dotted form.
 const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 6], "C"),
@@ -30,10 +30,10 @@ const KEYWORDS: [(&[u8], &str); 9] = [
     ),
 ];
 
-/// Characters of a name that are logged; who is refused decides how long the name is.
+/// Maximum number of characters of a name that are logged, because an untrusted peer controls its length.
 const LOGGED_MAX: usize = 200;
 
-/// The name whose RDNs are `rdns`, most specific first; `None` when they are not well-formed.
+/// Formats DER-encoded RDNs as an RFC 2253 name, most specific first. Returns `None` if they are malformed.
 pub(super) fn rfc2253(mut rdns: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     while !rdns.is_empty() {
@@ -52,7 +52,7 @@ pub(super) fn rfc2253(mut rdns: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
-/// A name in quotes, as an ACL would have it, but without what could disturb a log.
+/// Quotes a name for the log, spelled as in an ACL, but truncated and with control characters escaped.
 pub(super) fn for_log(name: &str) -> String {
     let mut out = String::from('"');
     for c in name.chars().take(LOGGED_MAX) {
@@ -106,7 +106,7 @@ fn hex(raw: &[u8]) -> String {
     raw.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An object identifier in dotted form; its parts beyond 64 bits are refused.
+/// Formats an OID in dotted form. Returns `None` if it is truncated or a component exceeds 64 bits.
 fn dotted(oid: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     let mut part = 0_u64;

@@ -1,6 +1,7 @@
-//! Private keys in the password-based encryption that came before PBES2 (RFC 8018, 6.1, and RFC 7292, appendix B).
+//! Decrypts private keys that use the password-based encryption schemes older than PBES2 (RFC 8018, 6.1, and RFC 7292,
+//! appendix B).
 //!
-//! It is weak, but Apache ZooKeeper on Java 17 reads no other kind from a PEM file.
+//! These schemes are weak, but they are the only ones that Apache ZooKeeper on Java 17 reads from a PEM file.
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt as _, KeyInit, KeyIvInit as _};
@@ -12,7 +13,7 @@ use sha1::Sha1;
 
 use super::der::{INTEGER, OCTET_STRING, OID, SEQUENCE, expect};
 
-/// 1.2.840.113549.1, which begins the identifiers of all schemes.
+/// The OID prefix 1.2.840.113549.1, which all supported encryption schemes share.
 const PKCS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1];
 
 const ITERATIONS_MAX: i32 = 1_000_000;
@@ -21,7 +22,7 @@ const BLOCK_LEN: usize = 8;
 
 /// An `EncryptedPrivateKeyInfo` with a salt and an iteration count as its parameters.
 pub(super) struct Encrypted<'a> {
-    /// Its object identifier after [`PKCS`].
+    /// The encryption scheme's OID, without the [`PKCS`] prefix.
     scheme: &'a [u8],
     salt: &'a [u8],
     iterations: i32,
@@ -29,7 +30,7 @@ pub(super) struct Encrypted<'a> {
 }
 
 impl<'a> Encrypted<'a> {
-    /// `None` if it has another form, such as PBES2.
+    /// Parses an `EncryptedPrivateKeyInfo`. Returns `None` if its parameters have another structure, as with PBES2.
     pub(super) fn parse(der: &'a [u8]) -> Option<Self> {
         let (info, _) = expect(SEQUENCE, der)?;
         let (algorithm, rest) = expect(SEQUENCE, info)?;
@@ -46,7 +47,8 @@ impl<'a> Encrypted<'a> {
         })
     }
 
-    /// The key in PKCS#8, or why it cannot be decrypted.
+    /// Decrypts the private key to PKCS#8. Fails if the password is wrong or the scheme or iteration count is
+    /// unsupported.
     pub(super) fn decrypt(&self, password: &str) -> Result<Vec<u8>, &'static str> {
         if !(1..=ITERATIONS_MAX).contains(&self.iterations) {
             return Err("its encryption uses more than a million iterations, or none");
@@ -62,7 +64,7 @@ impl<'a> Encrypted<'a> {
                 );
             }
         };
-        // One wrong password in 256 gives valid padding.
+        // Also check the DER structure, because about one wrong password in 256 yields valid padding.
         key.filter(|key| matches!(expect(SEQUENCE, key), Some((_, []))))
             .ok_or("the password is wrong")
     }

@@ -12,11 +12,11 @@ use tokio_rustls::TlsStream;
 
 use crate::net::outbox::{Direct, PlainWriter};
 
-/// A connection between servers.
+/// A plaintext or TLS connection between servers, which supports pushing back bytes that were already read.
 #[derive(Debug)]
 pub struct PeerStream {
     socket: PeerSocket,
-    /// Read and given back.
+    /// Bytes pushed back with `put_back`, which the next read returns first.
     unread: BytesMut,
 }
 
@@ -26,14 +26,14 @@ enum PeerSocket {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// The reading half.
+/// The read half of a connection between servers.
 pub type PeerReader = Box<dyn AsyncRead + Send + Unpin>;
 
-/// The writing half.
+/// The write half of a connection between servers.
 pub type PeerWriter = Box<dyn AsyncWrite + Send + Unpin>;
 
 impl PeerStream {
-    /// Without TLS.
+    /// Wraps a TCP connection that does not use TLS.
     #[must_use]
     pub fn plain(stream: TcpStream) -> Self {
         Self {
@@ -49,7 +49,7 @@ impl PeerStream {
         }
     }
 
-    /// The address of the other side, unless the connection is gone.
+    /// Returns the peer's IP address, or `None` if the socket is no longer connected.
     #[must_use]
     pub fn remote_ip(&self) -> Option<IpAddr> {
         let socket = match &self.socket {
@@ -62,12 +62,14 @@ impl PeerStream {
             .map(|address| address.ip().to_canonical())
     }
 
-    /// Gives back what was read and is for the next reader; nothing is given back then.
+    /// Pushes back bytes that were just read, so that the next read returns them again. Earlier pushed-back bytes must
+    /// have been consumed.
     pub fn put_back(&mut self, bytes: &[u8]) {
         self.unread.extend_from_slice(bytes);
     }
 
-    /// Both directions, to be served at the same time.
+    /// Splits the connection into read and write halves for concurrent use, plus a handle for direct writes from other
+    /// threads.
     #[must_use]
     pub fn into_split(self) -> (PeerReader, PeerWriter, Direct) {
         let unread = std::io::Cursor::new(self.unread.freeze());

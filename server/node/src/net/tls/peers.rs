@@ -1,8 +1,8 @@
-//! TLS between servers: the election port and the quorum port, accepted and dialed.
+//! TLS for incoming and outgoing connections on the election and quorum ports.
 //!
-//! Source: `UnifiedServerSocket`, `QuorumX509Util` and `X509Util` of Apache ZooKeeper 3.9: with
-//! `sslQuorum` a server dials with TLS and takes nothing else, with `portUnification` it takes both,
-//! which is how an ensemble moves from one to the other.
+//! Mirrors `UnifiedServerSocket`, `QuorumX509Util` and `X509Util` of Apache ZooKeeper 3.9. With `sslQuorum`, a server
+//! dials with TLS and accepts only TLS. With `portUnification`, it accepts both TLS and plaintext, which lets an
+//! ensemble switch between them in a rolling restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +22,12 @@ use super::verifier::explained;
 use crate::config::{PeerTlsSettings, ServerNames};
 use crate::net::peer_failures::{Direction, PeerFailures};
 
-/// The longest time for a handshake.
+/// Timeout for a TLS handshake between servers.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 const TIMED_OUT: &str = "TLS: the handshake timed out";
 
-/// TLS between servers. The default is none.
+/// Applies TLS to connections between servers. The default value leaves them in plaintext.
 #[derive(Debug, Clone, Default)]
 pub struct PeerSecurity {
     tls: Option<Arc<PeerTls>>,
@@ -37,14 +37,15 @@ pub struct PeerSecurity {
 struct PeerTls {
     contexts: Arc<Contexts>,
     settings: PeerTlsSettings,
-    /// The hosts at which the other servers dial this one.
+    /// The host names or addresses at which the other servers dial this server.
     own_hosts: Vec<String>,
     failures: Arc<PeerFailures>,
 }
 
 impl PeerTls {
-    /// Whether this server's own certificate cannot pass the check, and the settings leave the check to the default. An
-    /// ensemble with such certificates would lose its quorum by an upgrade.
+    /// Whether X.509 version 1 certificates are exempt from host name verification. They are if verification is on only
+    /// by default and this server's own version 1 certificate would fail it. Otherwise an ensemble with such
+    /// certificates would lose quorum on upgrade.
     fn exempts_version_one(&self, context: &Context) -> bool {
         let own = context.hosts(&context.chain);
         self.settings.server_names == ServerNames::CheckedByDefault
@@ -60,7 +61,7 @@ impl PeerTls {
             && !(other.is_version_one && self.exempts_version_one(context))
     }
 
-    /// Records a failure, and returns its text.
+    /// Records a TLS failure for the log and the status page, and returns its message.
     fn failed(&self, direction: Direction<'_>, why: &str) -> String {
         let why = format!("TLS: {why}");
         self.failures.record(direction, &why);
@@ -69,7 +70,7 @@ impl PeerTls {
 }
 
 impl PeerSecurity {
-    /// TLS for a server that the others dial at `own_hosts`.
+    /// Enables TLS between servers. `own_hosts` are the hosts at which the other servers dial this server.
     #[must_use]
     pub fn new(
         contexts: Arc<Contexts>,
@@ -87,7 +88,7 @@ impl PeerSecurity {
         }
     }
 
-    /// Warns if servers with the same settings would refuse this server's certificate for its host names.
+    /// Warns if this server's certificate would fail host name verification on peers that have the same settings.
     pub async fn check_own_certificate(self) {
         let Some(tls) = self
             .tls
@@ -114,7 +115,7 @@ impl PeerSecurity {
             if let Err(why) = own.check_dialed(host) {
                 return report(why, "hostnameVerification");
             }
-            // A name that does not resolve is reported where its port is opened.
+            // Ignore DNS failures here. They are reported when the port is bound.
             for address in quorate_dns::addresses(host, 0).await.unwrap_or_default() {
                 if let Err(why) = own
                     .check_source(address.ip(), tls.settings.keys.client_hosts)
@@ -126,10 +127,10 @@ impl PeerSecurity {
         }
     }
 
-    /// Secures a connection that this server has made to `host`.
+    /// Performs the TLS handshake on an outgoing connection to `host`, if this server dials with TLS.
     ///
     /// # Errors
-    /// The handshake fails, or the certificate is not for `host`.
+    /// Fails if the handshake fails or the peer's certificate is not valid for `host`.
     pub async fn dialed(&self, stream: TcpStream, host: &str) -> Result<PeerStream, String> {
         let Some(tls) = self.tls.as_ref().filter(|tls| tls.settings.dials) else {
             return Ok(PeerStream::plain(stream));
@@ -162,10 +163,11 @@ impl PeerSecurity {
         Ok(PeerStream::tls(stream.into()))
     }
 
-    /// Secures a connection that another server has made.
+    /// Detects TLS on an incoming connection from another server, and performs the handshake.
     ///
     /// # Errors
-    /// It lacks required TLS, the handshake fails, or the certificate is not for its address.
+    /// Fails if the peer does not use TLS although it is required, the handshake fails, or the peer's certificate is
+    /// not valid for its address.
     pub async fn accepted(&self, stream: TcpStream) -> Result<PeerStream, String> {
         let Some(tls) = &self.tls else {
             return Ok(PeerStream::plain(stream));
@@ -182,7 +184,7 @@ impl PeerSecurity {
             Ok(Ok(0)) => return Err("closed by the other side".into()),
             Ok(Ok(_)) => TlsAcceptor::is_tls(first[0]),
             Ok(Err(e)) => return Err(e.to_string()),
-            // As in Apache, silence means plain text.
+            // As in Apache, a peer that sends nothing within the detection timeout is treated as plaintext.
             Err(_) => false,
         };
         if !speaks_tls {

@@ -1,8 +1,8 @@
-//! Key stores of type PKCS#12 (RFC 7292), as keytool and OpenSSL make them: of old with RC2 and Triple DES, now with
-//! AES.
+//! Reads PKCS#12 key stores (RFC 7292) from keytool and OpenSSL, with legacy (RC2, Triple DES) or AES encryption.
 //!
-//! Source: `PKCS12KeyStore.engineLoad` of OpenJDK, for what belongs to a key and what is trusted. The crate bounds the
-//! iterations at a million. The MAC is checked before anything is decrypted.
+//! Follows `PKCS12KeyStore.engineLoad` of OpenJDK in deciding which certificates belong to a key and which are trusted.
+//! The `p12_keystore` crate limits key derivation to a million iterations, and checks the MAC before it decrypts
+//! anything.
 
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
@@ -13,10 +13,10 @@ use super::certificate::Certificate;
 use super::der::{INTEGER, SEQUENCE, expect, next};
 use super::stores::{Fault, Identity, only_key};
 
-/// More certificates than that are no chain.
+/// Maximum length of a certificate chain that is assembled from a store.
 const CHAIN_MAX: usize = 16;
 
-/// The server's own key and certificates.
+/// Extracts the server's private key and certificate chain from a PKCS#12 store.
 pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
     let Pkcs12Archive { keys, certs, .. } = open(raw, password)?;
     let named = keys.into_iter().enumerate().map(|(n, bag)| {
@@ -32,7 +32,8 @@ pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
     })
 }
 
-/// The authorities: what is marked as such, or all of a store that has neither marks nor a key, as OpenSSL makes it.
+/// Extracts the certificates marked as trusted from a PKCS#12 store. If it has neither marks nor a key, as OpenSSL
+/// writes trust stores, all certificates are trusted.
 pub(super) fn trusted(raw: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, Fault> {
     let Pkcs12Archive { keys, certs, .. } = open(raw, password)?;
     let all = keys.is_empty() && !certs.iter().any(|bag| bag.trusted);
@@ -46,7 +47,7 @@ pub(super) fn trusted(raw: &[u8], password: &str) -> Result<Vec<CertificateDer<'
 
 fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, Fault> {
     let unreadable = |why: String| Err(Fault::Unreadable(why));
-    // What follows the store is none of it.
+    // Ignore any bytes after the store's outer DER element.
     let whole = next(raw).map_or(raw, |(element, _)| element.raw);
     match Pkcs12Archive::from_pkcs12(whole, password) {
         Ok(archive) => Ok(archive),
@@ -60,7 +61,7 @@ fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, Fault> {
                  store.pem"
             ))
         }
-        // The password fits the MAC, so whatever does not decrypt has another one.
+        // The password passed the MAC check, so a decryption failure means that the key has a different password.
         Err(
             Error::Pkcs5Error(_)
             | Error::UnpadError
@@ -74,7 +75,7 @@ fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, Fault> {
     }
 }
 
-/// Whether the password was held against something before anything was decrypted.
+/// Whether the PKCS#12 store has a MAC, against which the password is verified before decryption.
 fn has_mac(raw: &[u8]) -> bool {
     let third = || {
         let (store, _) = expect(SEQUENCE, raw)?;
@@ -89,7 +90,7 @@ fn der(bag: &CertificateBag) -> &[u8] {
     bag.cert.as_der()
 }
 
-/// The certificate of a key: the one with the same mark, else the one with its public half.
+/// Finds the certificate of a private key: by matching `localKeyId`, or else by matching public key.
 fn own<'a>(
     bag: &PrivateKeyBag,
     key: &PrivateKeyDer<'_>,
@@ -107,7 +108,8 @@ fn own<'a>(
     })
 }
 
-/// The certificate, who signed it, who signed that, as far as they are there.
+/// Builds the certificate chain from `own` towards the root, following issuer names as far as the store has the
+/// certificates.
 fn chain(own: &CertificateBag, certificates: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
     let mut chain = vec![der(own)];
     while let Some(last) = chain.last().copied().and_then(Certificate::parse) {

@@ -1,14 +1,14 @@
-//! The reason of a failed handshake, for the log.
+//! Translates TLS handshake errors into log messages.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// The other side of a handshake, as the log calls it.
+/// The phrases that log messages use for the remote side of a handshake.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Remote {
     name: &'static str,
-    /// Its certificate.
+    /// The phrase for the remote side's certificate, such as "the client certificate".
     pub(super) certificate: &'static str,
 }
 
@@ -26,7 +26,7 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
-/// Whether the other side's certificate was refused or missing.
+/// Whether a handshake failed because the remote certificate was rejected or missing.
 pub(super) fn is_about_certificate(error: &io::Error) -> bool {
     matches!(
         tls_error(error),
@@ -34,7 +34,8 @@ pub(super) fn is_about_certificate(error: &io::Error) -> bool {
     )
 }
 
-/// The reason for an error of `verifier::explained`. `asked_by` is the setting that requires a certificate.
+/// Describes a handshake failure from `verifier::with_rejection_reason` for the log. `required_by` names the setting
+/// that requires a certificate.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the errors of rustls are open-ended"
@@ -60,7 +61,7 @@ pub(super) fn reason(
         Error::NoCertificatesPresented => {
             format!("{name} sent no certificate, which {asked_by} requires")
         }
-        // The chain was accepted, so this is the signature of the handshake.
+        // The certificate chain was accepted, so the bad signature must be the handshake's own.
         Error::InvalidCertificate(CertificateError::BadSignature) => {
             format!("{name} does not have the private key of its certificate")
         }

@@ -1,7 +1,7 @@
-//! What the stores of Java have in common: what is taken from them, and what can be wrong with them.
+//! Types that the JKS and PKCS#12 readers share: the server's identity, and the errors of a store.
 //!
-//! Source: `X509Util.createKeyManager` and `createTrustManager` of Apache ZooKeeper 3.9: one password opens the store
-//! and the key in it, and an authority is only what was put in as a trusted certificate.
+//! As in `X509Util.createKeyManager` and `createTrustManager` of Apache ZooKeeper 3.9, one password opens both the
+//! store and its key, and only entries that were added as trusted certificates act as CAs.
 
 use std::path::Path;
 
@@ -9,36 +9,36 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::name::for_log;
 
-/// What a server shows.
+/// The certificate chain that a server presents, with its private key.
 #[derive(Debug)]
 pub(super) struct Identity {
-    /// Its certificates, own first.
+    /// The certificate chain, leaf first.
     pub(super) chain: Vec<CertificateDer<'static>>,
-    /// The key of the first.
+    /// The private key of the leaf certificate.
     pub(super) key: PrivateKeyDer<'static>,
 }
 
-/// What is wrong with a store.
+/// A problem with a JKS or PKCS#12 store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The password does not open it.
+    /// The store's password is wrong or missing.
     Password,
-    /// The key, of this name if it is known, has a password of its own.
+    /// The private key has a different password than the store. Holds the key's alias, if known.
     KeyPassword(Option<String>),
-    /// It has certificates only.
+    /// The store contains no private key.
     NoKey,
-    /// Any of these keys could be meant.
+    /// The store contains several private keys, with these aliases.
     SeveralKeys(Vec<String>),
-    /// The key of this name has no certificate.
+    /// The private key with this alias has no certificate.
     NoCertificate(String),
-    /// Nobody is trusted.
+    /// The store contains no trusted certificate.
     NoTrusted,
-    /// It cannot be read; why.
+    /// The store cannot be parsed, for the given reason.
     Unreadable(String),
 }
 
 impl Fault {
-    /// The fault in words, with what to do about the store at `path`, whose settings begin with `family`.
+    /// Returns an error message with a remedy for the store at `path`, whose settings start with `setting_prefix`.
     pub(super) fn reported(&self, path: &Path, family: &str, has_password: bool) -> String {
         let path = path.display();
         match self {
@@ -82,7 +82,7 @@ impl Fault {
     }
 }
 
-/// The only one of some keys, each with its name.
+/// Returns the single `(alias, key)` entry of a store. Fails if there are none or several.
 pub(super) fn only_key<T>(mut keys: Vec<(String, T)>) -> Result<(String, T), Fault> {
     match (keys.pop(), keys.is_empty()) {
         (None, _) => Err(Fault::NoKey),

@@ -1,7 +1,7 @@
-//! Validation of a certificate chain against a trust store and its revocation lists.
+//! Validates a certificate chain against a trust store and its revocation lists.
 //!
-//! As in Java, each certificate of the store is a trust anchor, and is also accepted as an end entity itself. Small
-//! ensembles rely on that: each server has a self-signed certificate, which is in the stores of the others.
+//! As in Java, each certificate in the store is a trust anchor, and is also accepted as an end entity itself. Small
+//! ensembles rely on this: each server has a self-signed certificate, which is in the other servers' trust stores.
 
 use std::path::Path;
 
@@ -17,28 +17,29 @@ use super::files::StoreError;
 use super::leaf::Leaf;
 use super::name::{for_log, rfc2253};
 
-/// The certificates of a trust store.
+/// The trusted certificates and revocation lists that remote certificates are validated against.
 #[derive(Debug)]
 pub(super) struct Trusted {
     roots: RootCertStore,
     certificates: Vec<CertificateDer<'static>>,
-    /// Empty if revocation is not checked. Otherwise each issuer needs a current list.
+    /// Certificate revocation lists. Empty if revocation is not checked; otherwise every issuer needs an unexpired
+    /// list.
     revocations: Vec<CertRevocationList<'static>>,
 }
 
-/// The side of the handshake that shows a certificate.
+/// The TLS role of the side that presents a certificate, which determines the required extended key usage.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Usage {
     Client,
     Server,
 }
 
-/// Why a certificate is refused.
+/// The reason why a remote certificate was rejected.
 #[derive(Debug)]
 pub(super) struct Rejection {
-    /// Decides the alert that the other side gets.
+    /// The rustls error, which determines the TLS alert that the remote side receives.
     pub(super) error: CertificateError,
-    /// For the log. It begins with the subject.
+    /// The explanation for the log, starting with the certificate's subject.
     pub(super) why: String,
 }
 
@@ -47,7 +48,7 @@ fn quoted(rdns: &[u8]) -> String {
 }
 
 impl Trusted {
-    /// The certificates of the file at `path`, which must all be usable.
+    /// Builds a trust store from the certificates read from `path`. Fails if any of them is unusable as a trust anchor.
     pub(super) fn new(
         path: &Path,
         certificates: Vec<CertificateDer<'static>>,
@@ -66,7 +67,8 @@ impl Trusted {
         })
     }
 
-    /// The certificates that may have issued `leaf`: those that came with it, and their issuers in the store.
+    /// Returns the possible issuers of `leaf`: the presented intermediates, and the trusted certificates that the chain
+    /// names as issuers.
     pub(super) fn issuers<'a>(
         &'a self,
         leaf: &[u8],
@@ -86,7 +88,7 @@ impl Trusted {
         issuers
     }
 
-    /// Validates a chain. Host names are checked in `hosts`.
+    /// Validates a certificate chain. Does not verify host names; the `hosts` module does that.
     pub(super) fn verify(
         &self,
         (shown, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
@@ -139,7 +141,7 @@ impl Trusted {
         let algorithms: Vec<_> = algorithms.iter().map(|one| leaf.algorithm(*one)).collect();
         let algorithms: Vec<_> = algorithms.iter().map(Box::as_ref).collect();
         let lists: Vec<_> = self.revocations.iter().collect();
-        // The builder refuses only an empty set of lists.
+        // The builder fails only if there are no revocation lists, in which case revocation is not checked.
         let revocation = RevocationOptionsBuilder::new(&lists).ok();
         let revocation = revocation.map(|options| {
             options
@@ -164,7 +166,7 @@ impl Trusted {
     }
 }
 
-/// The alert and the words for a failed path validation.
+/// Maps a webpki path validation error to the rustls error for the TLS alert, and an explanation for the log.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the errors of webpki are open-ended"

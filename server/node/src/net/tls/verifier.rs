@@ -1,6 +1,7 @@
-//! The verifier that rustls calls on both sides of a handshake.
+//! The rustls certificate verifier for both the client and the server side of a handshake.
 //!
-//! The error of a failed handshake does not say whose certificate was refused, so the reason takes a side channel.
+//! A rustls handshake error does not identify the rejected certificate, so the detailed reason is passed through a
+//! task-local variable.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -18,7 +19,8 @@ tokio::task_local! {
     static REJECTED: RefCell<Option<String>>;
 }
 
-/// Runs a handshake. If it fails, also returns why this side has refused a certificate, if it has.
+/// Runs a TLS handshake. On failure, also returns the reason why the local verifier rejected the remote certificate, if
+/// it did.
 pub(super) async fn explained<T, E>(
     handshake: impl Future<Output = Result<T, E>>,
 ) -> Result<T, (E, Option<String>)> {
@@ -30,12 +32,13 @@ pub(super) async fn explained<T, E>(
     REJECTED.scope(RefCell::default(), scoped).await
 }
 
-/// Validates chains. Host names are checked after the handshake, before any data is exchanged.
+/// Validates certificate chains for rustls. Host names are verified separately, after the handshake and before any data
+/// is exchanged.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) trusted: Arc<Trusted>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// Whether a client must show a certificate.
+    /// Whether a client must present a certificate.
     pub(super) is_mandatory: bool,
 }
 
@@ -48,21 +51,21 @@ impl Verifier {
     ) -> Result<(), Error> {
         let verified = self.trusted.verify(chain, usage, self.algorithms.all, now);
         verified.map_err(|Rejection { error, why }| {
-            // Outside of `explained`, nobody asks for the reason.
+            // The task-local exists only inside `with_rejection_reason`. Elsewhere, the reason is not needed.
             drop(REJECTED.try_with(|slot| slot.replace(Some(why))));
             error.into()
         })
     }
 }
 
-/// rustls reads the key only from a certificate of version 3.
+/// Rewrites a certificate as X.509 version 3, the only version from which rustls can extract the public key.
 fn rewritten(certificate: &CertificateDer<'_>) -> Result<CertificateDer<'static>, Error> {
     Ok(Leaf::new(certificate)
         .ok_or(CertificateError::BadEncoding)?
         .der)
 }
 
-/// The methods that both traits of rustls have.
+/// Implements the signature methods that `ClientCertVerifier` and `ServerCertVerifier` have in common.
 macro_rules! handshake_signatures {
     () => {
         fn verify_tls12_signature(
@@ -104,8 +107,8 @@ impl ClientCertVerifier for Verifier {
         self.is_mandatory
     }
 
-    /// A client that knew the trusted CAs would send no certificate instead of a wrong one, and the log could not say
-    /// what is wrong with it.
+    /// Advertises no trusted CAs. A client that knew them would withhold an untrusted certificate, and the log could
+    /// not explain what is wrong with it.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

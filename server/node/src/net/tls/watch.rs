@@ -1,9 +1,9 @@
-//! Takes renewed keys and certificates into use while the server runs.
+//! Reloads keys and certificates while the server runs.
 //!
-//! The files are small, so they are simply read again and compared. That sees what no time stamp
-//! shows, and follows the symbolic links by which Kubernetes swaps a mounted secret. Key, certificate
-//! and authorities may be written one after the other: what does not fit together is tried again
-//! until it does, and until then what was good stays in use.
+//! The files are small, so they are polled and compared byte for byte. This catches changes that timestamps miss, and
+//! follows the symlinks with which Kubernetes swaps a mounted Secret. The key, certificate and CAs may be written one
+//! after another: an inconsistent set is rejected, and the previous configuration stays in use until the files are
+//! valid.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,46 +18,47 @@ use super::name::for_log;
 use crate::context::ServerContext;
 use crate::observability::metrics::{Metrics, Validity};
 
-/// How often the files are read. A renewal is taken within two of these.
+/// Interval for polling the TLS files. A change takes effect within two intervals.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// What one look at the files found.
+/// The result of one poll of the TLS files.
 enum Look {
-    /// They are those in use.
+    /// The files match the configuration in use.
     Same,
-    /// They changed since the last look and may still be written.
+    /// The files changed since the previous poll, and may still be being written.
     Changing(Box<Files>),
-    /// They make a good configuration.
+    /// The changed files are stable and form a valid TLS context.
     Good(Box<Context>),
-    /// They do not.
+    /// The changed files are stable but invalid, for the given reason.
     Bad(Box<Files>, String),
-    /// They cannot be read.
+    /// The files cannot be read, for the given reason.
     Unreadable(String),
 }
 
-/// What the look before found, where it has a part in what comes next.
+/// The state carried from one poll of the TLS files to the next.
 #[derive(Default)]
 enum Before {
-    /// Nothing new.
+    /// No change is pending.
     #[default]
     Nothing,
-    /// These files, which were new.
+    /// The previous poll found these new contents, which are loaded if the next poll finds them unchanged.
     Changed(Box<Files>),
-    /// These, which cannot be used; why. They are not opened again: passwords of stores cost much work.
+    /// These contents were rejected for the given reason. They are not decoded again, because key derivation from store
+    /// passwords is expensive.
     Refused(Box<Files>, String),
 }
 
-/// Who uses the certificates.
+/// Identifies the ports that a TLS configuration belongs to.
 #[derive(Debug, Clone, Copy)]
 pub enum Listener {
-    /// The port for clients.
+    /// The client port.
     Client,
-    /// The ports between servers.
+    /// The election and quorum ports.
     Quorum,
 }
 
 impl Listener {
-    /// Where its certificate is shown.
+    /// Returns the metrics that report the validity period of this listener's certificate.
     #[must_use]
     pub fn validity(self, metrics: &Metrics) -> &Validity {
         match self {
@@ -67,14 +68,14 @@ impl Listener {
     }
 }
 
-/// Looks at the files until the task is ended.
+/// Polls the TLS files and reloads the configuration when they change, until the task is cancelled.
 pub async fn watch(contexts: Arc<Contexts>, context: Arc<ServerContext>, listener: Listener) {
     let mut last = Before::Nothing;
     let mut complained: Option<String> = None;
     loop {
         tokio::time::sleep(PERIOD).await;
         let (look_at, before) = (contexts.clone(), std::mem::take(&mut last));
-        // Files may sit on a slow disk; a socket's thread must not wait for them.
+        // Read the files on a blocking thread, so that a slow disk cannot stall network I/O.
         let Ok(look) = spawn_blocking(move || look(&look_at, before)).await else {
             continue;
         };

@@ -1,7 +1,7 @@
-//! `dump`, `wchs`, `wchc`, `wchp`, `hash`: what only the core knows.
+//! The four-letter words that query the core: `dump`, `wchs`, `wchc`, `wchp` and `hash`.
 //!
-//! Source: `DumpCommand`, `WatchCommand`, `DigestCommand`, `SessionTrackerImpl.dumpSessions`,
-//! `ExpiryQueue.dump`, `WatchesReport` of Apache ZooKeeper 3.9.
+//! Mirrors `DumpCommand`, `WatchCommand`, `DigestCommand`, `SessionTrackerImpl.dumpSessions`, `ExpiryQueue.dump` and
+//! `WatchesReport` of Apache ZooKeeper 3.9.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,10 +13,10 @@ use zk_wire::SessionId;
 use crate::context::ServerContext;
 use crate::observability::calendar::java_date;
 
-/// What is said when the server goes down meanwhile.
+/// The response if the core does not answer the query, for example because the server is shutting down.
 const GOING_DOWN: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// Sessions, ephemerals, connections.
+/// Renders `dump`: sessions, ephemeral nodes and connections.
 pub(super) async fn dump(context: &ServerContext, asker: SocketAddr) -> String {
     let lists = context
         .queries
@@ -61,7 +61,7 @@ fn sessions_text(context: &ServerContext, sessions: &SessionReport, out: &mut St
     }
 }
 
-/// Connections by the time at which they would be closed for silence, in steps of ten seconds.
+/// Appends the connections, grouped into 10-second buckets by the time at which they would expire if idle.
 fn connections_text(context: &ServerContext, asker: SocketAddr, out: &mut String) {
     const STEP_MS: u64 = 10_000;
     let now_ms = context.clock.elapsed_ms();
@@ -103,7 +103,7 @@ fn connections_text(context: &ServerContext, asker: SocketAddr, out: &mut String
 }
 
 async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
-    // A second is far more than a core that serves takes for it.
+    // The 10-second timeout is far longer than a responsive core needs for this report.
     let asked = context.queries.ask(zk_core::Peer::watch_report);
     tokio::time::timeout(Duration::from_secs(10), asked)
         .await
@@ -111,7 +111,7 @@ async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<Stri
         .flatten()
 }
 
-/// How many watch how much.
+/// Renders `wchs`: the numbers of watching connections, watched paths and watches.
 pub(super) async fn watch_summary(context: &ServerContext) -> String {
     let Some(counts) = context.queries.ask(zk_core::Peer::watch_counts).await else {
         return GOING_DOWN.into();
@@ -120,7 +120,7 @@ pub(super) async fn watch_summary(context: &ServerContext) -> String {
     format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
 }
 
-/// Paths by session.
+/// Renders `wchc`: the watched paths of each session.
 pub(super) async fn watches_by_session(context: &ServerContext) -> String {
     let Some(watches) = watches(context).await else {
         return GOING_DOWN.into();
@@ -132,7 +132,7 @@ pub(super) async fn watches_by_session(context: &ServerContext) -> String {
     format!("{}\n", watches.into_iter().map(block).collect::<String>())
 }
 
-/// Sessions by path.
+/// Renders `wchp`: the sessions that watch each path.
 pub(super) async fn watches_by_path(context: &ServerContext) -> String {
     let Some(watches) = watches(context).await else {
         return GOING_DOWN.into();
@@ -148,7 +148,7 @@ pub(super) async fn watches_by_path(context: &ServerContext) -> String {
     format!("{}\n", paths.into_iter().map(block).collect::<String>())
 }
 
-/// The same watches the other way round.
+/// Inverts a map from session to watched paths into a map from path to sessions.
 pub(crate) fn by_path(
     watches: &BTreeMap<SessionId, Vec<String>>,
 ) -> BTreeMap<&str, Vec<SessionId>> {
@@ -161,7 +161,7 @@ pub(crate) fn by_path(
     out
 }
 
-/// Digests at some transactions.
+/// Renders `hash`: the recorded data tree digests, one line per zxid.
 pub(super) async fn digests(context: &ServerContext) -> String {
     let Some(digests) = context.queries.ask(zk_core::Peer::digest_report).await else {
         return GOING_DOWN.trim_end().into();

@@ -1,7 +1,7 @@
-//! `conf`, `envi`, `dirs`: what the server was given and where it runs.
+//! The four-letter words that describe the server's configuration and environment: `conf`, `envi` and `dirs`.
 //!
-//! Source: `ConfCommand`, `ZooKeeperServerConf`, `Environment.list` of Apache ZooKeeper 3.9. What
-//! only a Java machine has is filled with the nearest thing that there is.
+//! Mirrors `ConfCommand`, `ZooKeeperServerConf` and `Environment.list` of Apache ZooKeeper 3.9. JVM-specific properties
+//! are filled with the closest equivalent.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -10,7 +10,7 @@ use super::version;
 use crate::config::{BindAddress, secrets};
 use crate::context::ServerContext;
 
-/// The settings, in Apache's order.
+/// Renders `conf`: the server's settings, in the same order as Apache ZooKeeper.
 pub(super) async fn conf(context: &ServerContext) -> String {
     let s = &context.settings;
     let secure = s.tls.as_ref().and_then(|tls| tls.secure_client.as_ref());
@@ -54,7 +54,7 @@ pub(super) async fn conf(context: &ServerContext) -> String {
     out
 }
 
-/// The port of a listener; -1: there is none.
+/// Returns a listener's port number, or -1 if the listener is not configured.
 pub(crate) fn conf_port(at: Option<&BindAddress>) -> i32 {
     match at {
         Some(BindAddress::All(port)) => i32::from(*port),
@@ -63,17 +63,17 @@ pub(crate) fn conf_port(at: Option<&BindAddress>) -> i32 {
     }
 }
 
-/// The members as the config node shows them; empty without an ensemble.
+/// Returns the membership in the format of `/zookeeper/config`. Empty for a standalone server.
 fn membership_text(context: &ServerContext) -> String {
     let members = context.ensemble();
     members.map_or_else(String::new, |(_, membership)| membership.to_text())
 }
 
-/// Bytes in the two `version-2` directories.
+/// Returns the total file size in bytes of the `version-2` directories under `dataDir` and `dataLogDir`.
 pub(crate) async fn directory_sizes(context: &ServerContext) -> [u64; 2] {
     let (data, log) = (&context.settings.data_dir, &context.settings.data_log_dir);
     let dirs = [data.join("version-2"), log.join("version-2")];
-    // Thousands of files may be there; that is not a job for a socket's thread.
+    // The directories may hold thousands of files, so scan them on a blocking thread.
     let sizes = tokio::task::spawn_blocking(move || dirs.map(|dir| size_of_files(&dir)));
     sizes.await.unwrap_or_default()
 }
@@ -86,7 +86,7 @@ fn size_of_files(dir: &Path) -> u64 {
         .sum()
 }
 
-/// Where the server runs, by Apache's names and in its order; without secrets, whoever set what.
+/// Returns the properties that `envi` reports, with Apache's names and order. Secrets in the values are redacted.
 pub(crate) fn environment() -> Vec<(&'static str, String)> {
     let lines = surroundings().into_iter();
     lines

@@ -1,6 +1,6 @@
-//! `srvr`, and the connections of `stat` and `cons`.
+//! Renders the server summary of `srvr` and `stat`, and the connection lists of `stat` and `cons`.
 //!
-//! Source: `StatCommand`, `ConsCommand`, `ServerCnxn.dumpConnectionInfo` of Apache ZooKeeper 3.9.
+//! Mirrors `StatCommand`, `ConsCommand` and `ServerCnxn.dumpConnectionInfo` of Apache ZooKeeper 3.9.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use zk_wire::election::ServerState;
 use crate::context::ServerContext;
 use crate::net::client_port::Client;
 
-/// Everything of `srvr` after its first line.
+/// Renders the part of the `srvr` response that follows the version line.
 pub(super) fn summary(context: &ServerContext) -> String {
     let published = context.published();
     let (s, m) = (&published.status, &context.metrics);
@@ -39,7 +39,8 @@ pub(super) fn summary(context: &ServerContext) -> String {
     out
 }
 
-/// One line for each connection, the asker's last.
+/// Renders one line per client connection, ending with the connection that sent the command. `full` adds the session
+/// details of `cons`.
 pub(super) fn clients(context: &ServerContext, asker: SocketAddr, full: bool) -> String {
     let mut out: String = context
         .clients()
