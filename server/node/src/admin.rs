@@ -1,4 +1,4 @@
-//! The admin port: probes, metrics and the status that the operator reads.
+//! The HTTP admin port: probes, metrics, the `/v1` API that the operator uses, the web UI, and Apache's `/commands`.
 
 mod access;
 mod audit;
@@ -39,27 +39,27 @@ pub(crate) use election::election_page;
 pub use routes::{WAYS, WORDS, Word};
 pub use way::Way;
 
-/// A core loop that did not turn for this long is stuck.
+/// The driver counts as stuck, and both probes fail, if it has published no status for this long.
 const STUCK_MS: u64 = 5000;
 
-/// A member stays ready through an election that is shorter than this: taking it out of the Service
-/// would cut connections that go on well afterwards.
+/// A server stays ready for this long after it loses its leader. Removing the pod from the Service during a short
+/// election would cut connections that could have resumed.
 const LEADERLESS_GRACE_MS: u64 = 10_000;
 
-/// Serves until the task is ended.
+/// Serves the admin port until the task is cancelled.
 ///
 /// # Errors
-/// Those of the listener.
+/// Never fails at present: accept errors are logged and retried.
 pub async fn run(clients: Arc<ClientPort>, listener: TcpListener) -> std::io::Result<()> {
     let context = clients.context.clone();
     let app = way::router(clients);
     listener::serve(&context, listener, app).await
 }
 
-/// Serves only `/metrics`, where Apache's Prometheus provider has it.
+/// Serves only `/metrics`, on the separate port that Apache's Prometheus provider uses.
 ///
 /// # Errors
-/// Those of the listener.
+/// Never fails at present: accept errors are logged and retried.
 pub async fn run_metrics(
     context: Arc<ServerContext>,
     listener: TcpListener,
@@ -91,7 +91,7 @@ async fn readyz(State(context): State<Arc<ServerContext>>) -> Response {
     }
 }
 
-/// Why this member should get no clients; `None`: it may have them.
+/// Returns the reason why the readiness probe fails, or `None` if this server is ready for clients.
 fn unready(context: &ServerContext) -> Option<String> {
     if let Some(why) = context.reading.why_not() {
         return Some(why);

@@ -1,27 +1,28 @@
-//! The allocator, and memory that goes back to the system although nothing else happens.
+//! Selects the global allocator, and makes it return free memory to the operating system while the server is idle.
 
 use std::hint::black_box;
 use std::thread;
 use std::time::Duration;
 
-/// What many clients held at once is in small pieces between those that stay. glibc keeps such memory for good and a
-/// server then has several times what it needs; this one gives it back.
+/// A burst of clients leaves the heap fragmented. glibc's allocator never releases such memory, so the server would
+/// hold several times what it needs; mimalloc returns it to the operating system.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// How often it is seen to.
+/// Interval at which the allocator is prompted to release free memory.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Starts a thread that lets the allocator give back what has been free for a second. It does so by itself when a
-/// thread fetches more or ends, and a server whose clients are gone does neither.
+/// Starts a thread that periodically makes mimalloc release memory that has been free for a second. mimalloc does so
+/// only when a thread requests more memory or exits, and neither happens in an idle server.
 pub(crate) fn give_back() {
     let begun = thread::Builder::new()
         .name("quorate-memory".into())
         .spawn(|| {
             loop {
                 thread::sleep(PERIOD);
-                // Only threads that have had memory count.
+                // The exit of a thread triggers a mimalloc purge only if that thread has allocated, so allocate one
+                // byte.
                 let end = thread::Builder::new().spawn(|| drop(black_box(Box::new(0_u8))));
                 if let Ok(thread) = end {
                     let _ended = thread.join();

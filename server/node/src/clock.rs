@@ -1,10 +1,14 @@
-//! The only place of this crate that asks what time it is.
+//! The process clock: monotonic time since startup and wall-clock time, in the form that the core receives with each
+//! input.
+//!
+//! The core never reads a clock itself. Other modules of this crate also use `Instant` and `SystemTime` directly, for
+//! example for timeouts.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zk_core::{Mono, Now};
 
-/// Whole milliseconds, without the 128-bit arithmetic of [`Duration::as_millis`].
+/// Converts a duration to whole milliseconds, without the 128-bit arithmetic of [`Duration::as_millis`].
 #[must_use]
 pub fn ms(time: Duration) -> u64 {
     let whole = time.as_secs().saturating_mul(1000);
@@ -16,12 +20,12 @@ fn wall_ms() -> i64 {
     i64::try_from(ms(wall.unwrap_or_default())).unwrap_or(i64::MAX)
 }
 
-/// One reading of the clocks, for all that happens in a step of the core.
+/// One reading of the monotonic and wall clocks, shared by everything that happens in one step of the core.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reading {
-    /// Time since the start, for metrics and traces.
+    /// Time since the process started, at full resolution, for metrics and traces.
     pub(crate) elapsed: Duration,
-    /// The same for the core.
+    /// The monotonic and wall-clock time in milliseconds, as passed to the core.
     pub(crate) now: Now,
 }
 
@@ -35,14 +39,14 @@ impl Reading {
     }
 }
 
-/// Measures from the start of the process.
+/// A monotonic clock that counts from the start of the process. It also provides the wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     start: Instant,
 }
 
 impl Clock {
-    /// Starts at zero.
+    /// Creates a clock whose monotonic time starts at zero now.
     #[must_use]
     pub fn start() -> Self {
         Self {
@@ -50,18 +54,18 @@ impl Clock {
         }
     }
 
-    /// What the core gets with an input.
+    /// Returns the current time in the form that the core receives with each input.
     #[must_use]
     pub fn now(self) -> Now {
         self.read().now
     }
 
-    /// Reads both clocks.
+    /// Reads the monotonic clock and the wall clock.
     pub(crate) fn read(self) -> Reading {
         Reading::at(self.elapsed())
     }
 
-    /// Reads the monotonic clock, and the time of day only if a millisecond has begun since `last`.
+    /// Reads the monotonic clock. Reuses the wall-clock time of `last` if both readings fall in the same millisecond.
     pub(crate) fn read_after(self, last: Reading) -> Reading {
         let elapsed = self.elapsed();
         if ms(elapsed) == last.now.mono.as_ms() {
@@ -70,31 +74,31 @@ impl Clock {
         Reading::at(elapsed)
     }
 
-    /// Milliseconds since the start.
+    /// Returns the milliseconds since the process started.
     #[must_use]
     pub fn elapsed_ms(self) -> u64 {
         ms(self.elapsed())
     }
 
-    /// Time since the start, as fine as the system has it.
+    /// Returns the time since the process started, at the system's full resolution.
     #[must_use]
     pub fn elapsed(self) -> Duration {
         self.start.elapsed()
     }
 
-    /// The moment `at` as the runtime's timers want it.
+    /// Converts the core's monotonic time `at` to an instant for tokio's timers.
     #[must_use]
     pub fn instant(self, at: Mono) -> tokio::time::Instant {
         tokio::time::Instant::from_std(self.start + Duration::from_millis(at.as_ms()))
     }
 
-    /// The wall's time now, epoch ms.
+    /// Returns the current wall-clock time in Unix milliseconds.
     #[must_use]
     pub fn wall_ms(self) -> i64 {
         wall_ms()
     }
 
-    /// The wall's time at `at` as far as it can be foreseen, epoch ms.
+    /// Estimates the wall-clock time at the monotonic time `at`, in Unix milliseconds.
     #[must_use]
     pub fn wall_ms_at(self, at: Mono) -> i64 {
         let now = self.now();
@@ -103,7 +107,7 @@ impl Clock {
         now.wall_ms.saturating_add(ahead)
     }
 
-    /// A number that differs from one start to the next, for jitter and session ids.
+    /// Returns a seed for jitter and session ids. It mixes the time and the process id, so it differs between starts.
     #[must_use]
     pub fn seed(self) -> u64 {
         let wall = SystemTime::now()

@@ -32,30 +32,30 @@ use crate::observability::history::History;
 use crate::observability::metrics::{Limit, Metrics};
 use crate::observability::telemetry::Telemetry;
 
-/// What Apache traces by default (`ZooTrace`).
+/// Apache's default trace mask (`ZooTrace`).
 const TRACE_MASK: i64 = 306;
 
-/// How long a status request waits for the core.
+/// Maximum time that a status request waits for the core to publish a fresh status.
 const REFRESH_LIMIT: Duration = Duration::from_millis(200);
 
-/// Between the answer to a request and the restart that it asks for.
+/// Delay before a requested restart, so that the HTTP response can reach the caller first.
 const ANSWER_PAUSE: Duration = Duration::from_millis(100);
 
-/// The core's picture of itself and when it was taken.
+/// A copy of the core's status, which the driver publishes so that readers need not lock the core.
 #[derive(Debug)]
 pub struct Published {
-    /// The picture.
+    /// The core's status at the time `at_ms`.
     pub status: Status,
-    /// When, ms since the process began.
+    /// Time of publication, in ms since the process started.
     pub at_ms: u64,
-    /// For how long the present role has lasted, ms.
+    /// Time that the server had spent in its current role at publication, in ms.
     pub role_ms: u64,
-    /// When this member served last; `None`: never.
+    /// The last time that this server was serving clients, in ms since the process started; `None` if it never was.
     pub served_at_ms: Option<u64>,
 }
 
 impl Published {
-    /// What a server begins with.
+    /// Wraps the status at startup, before the server has served any client.
     fn first(status: Status, clock: Clock) -> Self {
         Self {
             status,
@@ -66,53 +66,54 @@ impl Published {
     }
 }
 
-/// The new leader, or why there is none.
+/// The result of a leadership transfer: the new leader's id, or the reason for the failure.
 pub type Transfer = Result<Sid, String>;
 
-/// Why an empty directory cannot be vouched for; `Ok` when it is, durably, or need not be.
+/// The result of a bootstrap request: `Ok` once the server durably has its vote or if it already had one, otherwise the
+/// reason for the refusal.
 pub type Formed = Result<(), String>;
 
-/// Shared by the driver, the ports and the admin pages.
+/// Process-wide state shared by the driver, the network ports and the admin handlers.
 #[derive(Debug)]
 pub struct ServerContext {
-    /// Time of the process.
+    /// The monotonic clock that counts from the start of the process.
     pub clock: Clock,
-    /// Counters.
+    /// The server's counters, gauges and latency summaries.
     pub metrics: Metrics,
-    /// What happened lately.
+    /// Recent elections and fsync latencies, for the web UI.
     pub history: History,
-    /// Settings, as they are from a start to the next.
+    /// The settings as loaded at startup. For the current values of reloadable settings, use `active_settings()`.
     pub settings: Settings,
-    /// How far the data directory is read. Until it is, the picture is that of an empty server, and nobody is
-    /// to see it.
+    /// Progress of loading the data directory. Until loading ends, the published status is that of an empty server and
+    /// must not be exposed.
     pub reading: Reading,
-    /// Random text of this process: whoever saw another one knows that it is gone.
+    /// A random id of this process. Callers detect a restart by a change of this id.
     pub instance_id: String,
-    /// The log, the audit log, traces.
+    /// Handles for logging, audit logging and tracing.
     pub telemetry: Telemetry,
-    /// For what the picture does not tell.
+    /// The channel to the core, for admin inputs and for data that the published status lacks.
     pub queries: Queries,
-    /// How the last attempt to transfer the leadership ended.
+    /// Broadcasts the result of the most recent leadership transfer.
     pub transfers: watch::Sender<Option<Transfer>>,
-    /// How the last attempt to bootstrap an empty directory ended.
+    /// Broadcasts the result of the most recent request to bootstrap with an empty data directory.
     pub formed: watch::Sender<Option<Formed>>,
-    /// The zxid of a restored state that waits beside the data.
+    /// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
     restored: Mutex<Option<Zxid>>,
-    /// Asks the process to start again with what is on disk.
+    /// Signals the process to shut down cleanly and restart from its on-disk state.
     pub restart: Notify,
-    /// What was asked of this process in a migration.
+    /// The state of the migration requests that this process has received.
     pub migration: migration::Requests,
-    /// What clients have not read.
+    /// Tracks the total size of the replies that are queued for all clients but not yet read.
     pub unread: Arc<Unread>,
-    /// Long requests that come in or are under way.
+    /// The memory budget for large client requests that are being received or processed.
     pub long_requests: LongRequests,
-    /// Whether a quorum is known to follow the leader without this server.
+    /// Becomes true once a quorum is known to follow the leader without this server, so that this server can stop.
     pub may_leave: watch::Sender<bool>,
-    /// Keys and certificates of the admin port, where it speaks HTTPS.
+    /// The TLS keys and certificates of the admin port; unset unless HTTPS is enabled.
     pub admin_tls: OnceLock<Arc<Contexts>>,
     /// Recent failures of TLS and SASL between servers.
     pub peer_failures: Arc<PeerFailures>,
-    /// The credential of callers of the admin port who can read the data directory.
+    /// The bearer token with which a caller of the admin port proves that it can read the data directory.
     pub admin_token: String,
     in_force: ArcSwap<InForce>,
     visitors: AtomicU64,
@@ -122,7 +123,7 @@ pub struct ServerContext {
     clients: Mutex<BTreeMap<ConnId, Arc<Client>>>,
 }
 
-/// Counts a connection that asks a four-letter word, until it is dropped.
+/// A guard that counts a four-letter-word connection as open until the guard is dropped.
 #[derive(Debug)]
 pub struct Visit<'a>(&'a ServerContext);
 
@@ -133,7 +134,7 @@ impl Drop for Visit<'_> {
 }
 
 impl ServerContext {
-    /// Of a server that has read nothing yet.
+    /// Creates the context before the data directory is loaded, with the status of an empty server.
     #[must_use]
     pub fn new(clock: Clock, settings: Settings, queries: Queries, telemetry: Telemetry) -> Self {
         telemetry.log.set(settings.runtime.log_levels.clone());
@@ -174,14 +175,15 @@ impl ServerContext {
         }
     }
 
-    /// The data directory is read, and this is what the server begins with.
+    /// Publishes the first real status and marks the data directory as loaded.
     pub fn begin(&self, status: Status) {
         self.note_snapshot(status.zxid_applied);
         self.publish(Published::first(status, self.clock));
         self.reading.end();
     }
 
-    /// Restarts the process after whoever asked for it has heard the answer; if not, the status tells.
+    /// Restarts the process after a short delay, which lets the HTTP response reach the caller. A caller that misses
+    /// the response can learn the outcome from `/v1/status`.
     pub fn restart_soon(self: &Arc<Self>) {
         let context = self.clone();
         tokio::spawn(async move {
@@ -190,18 +192,18 @@ impl ServerContext {
         });
     }
 
-    /// The settings that may change while the server runs, as they are now. Not to be kept.
+    /// Returns the current values of the reloadable settings. Hold the guard only briefly.
     pub fn in_force(&self) -> Guard<Arc<InForce>> {
         self.in_force.load()
     }
 
-    /// Replaces them.
+    /// Replaces the reloadable settings and applies their log levels.
     pub fn put_in_force(&self, in_force: InForce) {
         self.telemetry.log.set(in_force.settings.log_levels.clone());
         self.in_force.store(Arc::new(in_force));
     }
 
-    /// The newest picture.
+    /// Returns the most recently published status of the core.
     #[must_use]
     pub fn published(&self) -> Arc<Published> {
         self.published
@@ -210,8 +212,8 @@ impl ServerContext {
             .clone()
     }
 
-    /// Renews the picture, so that it shows all that clients saw before this call. The last one stays if the
-    /// core does not answer soon: that is when people need it most.
+    /// Makes the core publish a fresh status, which reflects everything that clients saw before this call. If the core
+    /// does not respond promptly, the previous status stays, so that a stuck server can still be diagnosed.
     pub async fn refresh(&self) {
         if !self.reading.is_over() {
             return;
@@ -221,7 +223,7 @@ impl ServerContext {
         }
     }
 
-    /// For how long the disk has had work and completed none.
+    /// Returns how long the disk has had pending operations without completing any.
     #[must_use]
     pub fn disk_wait(&self, status: &Status) -> Duration {
         let now = self.clock.now().mono;
@@ -230,14 +232,14 @@ impl ServerContext {
             .map_or(Duration::ZERO, |at| now.since(at))
     }
 
-    /// The same, if the disk counts as stalled.
+    /// Returns how long the disk has made no progress, if that time has reached the stall threshold.
     #[must_use]
     pub fn disk_stall(&self, status: &Status) -> Option<Duration> {
         let stall_ms = disk_stall_ms(self.settings.tick_ms, self.settings.sync_limit);
         Some(self.disk_wait(status)).filter(|wait| *wait >= Duration::from_millis(stall_ms))
     }
 
-    /// Replaces the picture.
+    /// Replaces the published status of the core.
     pub fn publish(&self, published: Published) {
         *self
             .published
@@ -245,7 +247,7 @@ impl ServerContext {
             .unwrap_or_else(PoisonError::into_inner) = Arc::new(published);
     }
 
-    /// Enters a connection into the table.
+    /// Adds a client connection to the connection table.
     pub fn client_opened(&self, conn: ConnId, client: Arc<Client>) {
         self.clients
             .lock()
@@ -253,7 +255,7 @@ impl ServerContext {
             .insert(conn, client);
     }
 
-    /// Removes it.
+    /// Removes a client connection from the connection table.
     pub fn client_closed(&self, conn: ConnId) {
         self.clients
             .lock()
@@ -261,29 +263,29 @@ impl ServerContext {
             .remove(&conn);
     }
 
-    /// Number of open client connections, those of four-letter words included.
+    /// Returns the number of open client connections, including those for four-letter words.
     #[must_use]
     pub fn connections(&self) -> u64 {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients.len() as u64 + self.visitors.load(Ordering::Relaxed)
     }
 
-    /// A connection that asks a four-letter word: it counts like others, as a packet too.
+    /// Counts a four-letter-word request as one received packet, and as an open connection until the guard is dropped.
     pub fn visit(&self) -> Visit<'_> {
         self.metrics.packets_received.inc();
         self.visitors.fetch_add(1, Ordering::Relaxed);
         Visit(self)
     }
 
-    /// All client connections, oldest first.
+    /// Returns all open client connections, oldest first.
     #[must_use]
     pub fn clients(&self) -> Vec<Arc<Client>> {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients.values().cloned().collect()
     }
 
-    /// Makes room when clients have more unread than they may: closes those that cost the others most,
-    /// and no more of them than it takes. To be called after each reply; it costs a look at a number.
+    /// Closes slow clients if the unread replies of all clients exceed their limit: the worst offenders first, and only
+    /// as many as necessary. Call this after each reply; the common case is one atomic load.
     pub fn relieve(&self) {
         if self.unread.is_too_much() {
             self.close_slow_clients();
@@ -311,7 +313,7 @@ impl ServerContext {
         }
     }
 
-    /// Forgets what was measured of each connection (`crst`).
+    /// Resets the statistics of every client connection (the `crst` command).
     pub fn reset_connections(&self) {
         for client in self.clients() {
             client.received.reset();
@@ -320,8 +322,8 @@ impl ServerContext {
         }
     }
 
-    /// Forgets what was measured of the server (`srst`): with Prometheus's provider only what is
-    /// not its.
+    /// Resets the server's statistics (the `srst` command). The metrics provider's own metrics are reset only with the
+    /// default provider, not with the Prometheus provider.
     pub fn reset_server(&self) {
         self.metrics.reset_server();
         if self.settings.metrics == MetricsProvider::Default {
@@ -329,18 +331,19 @@ impl ServerContext {
         }
     }
 
-    /// `gtmk`: nothing is traced by it, but what was set is reported.
+    /// Returns the trace mask (the `gtmk` command). The mask is stored for compatibility and has no effect.
     #[must_use]
     pub fn trace_mask(&self) -> i64 {
         self.trace_mask.load(Ordering::Relaxed)
     }
 
-    /// `stmk`.
+    /// Stores the trace mask (the `stmk` command).
     pub fn set_trace_mask(&self, mask: i64) {
         self.trace_mask.store(mask, Ordering::Relaxed);
     }
 
-    /// Notes that a snapshot is being written.
+    /// Records the zxid and the current time of a snapshot that is about to be written, for the `last_snapshot`
+    /// command.
     pub fn note_snapshot(&self, zxid: Zxid) {
         let mut last = self
             .last_snapshot
@@ -349,7 +352,8 @@ impl ServerContext {
         *last = (zxid, self.clock.wall_ms());
     }
 
-    /// zxid and epoch ms of the last snapshot, or of the start.
+    /// Returns the zxid and Unix time in ms of the last snapshot, or those of the startup if no snapshot was taken
+    /// since.
     #[must_use]
     pub fn last_snapshot(&self) -> (Zxid, i64) {
         *self
@@ -358,13 +362,13 @@ impl ServerContext {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The restored state that waits beside the data.
+    /// Returns the zxid of the restored state that is staged in the data directory, if there is one.
     #[must_use]
     pub fn restored(&self) -> Option<Zxid> {
         *self.lock_restored()
     }
 
-    /// There is one, or none any more; gives the one before.
+    /// Sets or clears the zxid of the staged restored state, and returns the previous value.
     pub fn set_restored(&self, restored: Option<Zxid>) -> Option<Zxid> {
         std::mem::replace(&mut *self.lock_restored(), restored)
     }
@@ -373,14 +377,14 @@ impl ServerContext {
         self.restored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Number of voters; 1 when there is no ensemble.
+    /// Returns the number of voters in the committed config, or 1 for a standalone server.
     #[must_use]
     pub fn voters(&self) -> u64 {
         self.ensemble()
             .map_or(1, |(_, members)| members.voters().count() as u64)
     }
 
-    /// The own id and the members in force; `None` without an ensemble.
+    /// Returns this server's id and the committed membership, or `None` for a standalone server.
     #[must_use]
     pub fn ensemble(&self) -> Option<(Sid, Membership)> {
         let status = &self.published().status;
@@ -388,7 +392,7 @@ impl ServerContext {
         Some((status.sid, configs.committed.clone()))
     }
 
-    /// Role and phase as `zk_peer_state` says them; `None` without an ensemble.
+    /// Formats the role and Zab phase as in Apache's `zk_peer_state`; `None` for a standalone server.
     #[must_use]
     pub fn peer_state(status: &Status) -> Option<String> {
         let state = match status.state {
@@ -401,7 +405,7 @@ impl ServerContext {
         Some(format!("{state} - {}", status.phase.name()))
     }
 
-    /// The role as Apache's `Mode:` line says it; `None` while nobody leads.
+    /// Returns the role as printed in Apache's `Mode:` line; `None` while the server is looking for a leader.
     #[must_use]
     pub fn mode_name(status: &Status) -> Option<&'static str> {
         if status.standalone {

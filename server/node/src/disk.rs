@@ -1,8 +1,9 @@
-//! The storage thread: everything that touches the data directory, in order, with group commit.
+//! The storage thread and its queue. The thread performs the core's disk operations in order, with group commit.
 //!
-//! It takes all that is queued, appends, flushes once, and reports; the next batch gathers while
-//! the disk works. The queue is a list under a lock and not a channel, because neither side may wait
-//! for the other: the core bounds what it queues, and the storage thread leaves its reports where the driver finds them.
+//! The thread takes all queued operations, appends them, fsyncs once, and reports completion; the next batch
+//! accumulates meanwhile. The queues are lists under a mutex rather than bounded channels, because neither side may
+//! block on the other. The core limits how much it queues, and the storage thread leaves its reports for the driver to
+//! collect.
 
 mod open;
 mod reading;
@@ -24,20 +25,21 @@ pub use open::{OpenError, Opened, lock, read};
 pub use reading::Reading;
 pub use worker::spawn;
 
-/// What the driver hears.
+/// A completion report from the storage thread to the driver.
 #[derive(Debug)]
 pub enum DiskReport {
-    /// Durable up to here.
+    /// All operations up to and including this sequence number are durable.
     Done(DiskSeq),
-    /// The log cannot be cut that far; nothing was changed.
+    /// The log cannot be truncated to the requested zxid, and was left unchanged.
     TruncateImpossible(DiskSeq),
-    /// What the log has for a learner.
+    /// The result of reading the log for a learner's DIFF: the last zxid in common and the transactions after it, or
+    /// `None` if the log cannot supply them.
     LogRead(DiskSeq, LinkId, Option<(Zxid, Vec<Entry>)>),
-    /// The log is cut.
+    /// The log was truncated. Carries the state recovered from the remaining data.
     Truncated(DiskSeq, Box<Recovery>),
 }
 
-/// Operations on their way to the disk and reports on their way back.
+/// The queue of operations for the storage thread, and the queue of its completion reports for the driver.
 #[derive(Debug, Default)]
 pub struct DiskQueue {
     todo: Mutex<Todo>,
@@ -46,31 +48,31 @@ pub struct DiskQueue {
     reported: Notify,
 }
 
-/// The result of a snapshot that an operator has asked for.
+/// The result of saving a snapshot that an administrator requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Saved {
-    /// The file of this state is durable.
+    /// The snapshot file is durable.
     Written {
-        /// The zxid in its name.
+        /// The last zxid in the snapshot, which is also part of the file name.
         zxid: Zxid,
-        /// Its length.
+        /// The size of the snapshot file in bytes.
         len: u64,
     },
-    /// Another snapshot was being written, or a leader has replaced the state.
+    /// No snapshot was saved, because another snapshot was being written or a leader has replaced the state.
     Skipped,
 }
 
-/// Work for the storage thread.
+/// A unit of work for the storage thread.
 #[derive(Debug)]
 enum Job {
-    /// An operation of the core.
+    /// A disk operation that the core requested.
     Op {
         seq: DiskSeq,
         op: DiskOp,
-        /// When it was queued, since the start of the process.
+        /// The process uptime at which the operation was queued.
         since: Duration,
     },
-    /// A snapshot that an operator has asked for.
+    /// Saves a snapshot that an administrator requested, and sends the outcome on the channel.
     Save(Box<Database>, oneshot::Sender<Saved>),
 }
 
@@ -78,7 +80,8 @@ enum Job {
 struct Todo {
     ops: VecDeque<Job>,
     closed: bool,
-    /// Whether the storage thread sleeps; waking it is a system call even if it does not.
+    /// Whether the storage thread is waiting on the condition variable. Tracked because a notification costs a system
+    /// call even when no thread waits.
     is_waited_for: bool,
 }
 
@@ -87,18 +90,19 @@ impl DiskQueue {
         self.todo.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds an operation; [`DiskQueue::flush`] makes it known.
+    /// Queues an operation without waking the storage thread. Call [`DiskQueue::wake_worker`] after the last operation
+    /// of a batch.
     pub fn push(&self, seq: DiskSeq, op: DiskOp, since: Duration) {
         self.lock().ops.push_back(Job::Op { seq, op, since });
     }
 
-    /// Has a snapshot written after the operations that are queued.
+    /// Queues a snapshot of `state` behind the pending operations, and wakes the storage thread.
     pub fn save(&self, state: Database, reply: oneshot::Sender<Saved>) {
         self.lock().ops.push_back(Job::Save(Box::new(state), reply));
         self.flush();
     }
 
-    /// Wakes the storage thread if there is work.
+    /// Wakes the storage thread if it is asleep and operations are queued.
     pub fn flush(&self) {
         let mut todo = self.lock();
         let must_wake = !todo.ops.is_empty() && std::mem::take(&mut todo.is_waited_for);
@@ -108,24 +112,24 @@ impl DiskQueue {
         }
     }
 
-    /// Whether the storage thread is at work.
+    /// Whether the storage thread is working on a batch rather than waiting for operations.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         !self.lock().is_waited_for
     }
 
-    /// The storage thread ends when it has done what is queued.
+    /// Closes the queue. The storage thread exits after it has finished the queued operations.
     pub fn close(&self) {
         self.lock().closed = true;
         self.more.notify_one();
     }
 
-    /// Waits until there may be reports.
+    /// Waits until the storage thread signals new reports. Spurious wakeups are possible.
     pub async fn reported(&self) {
         self.reported.notified().await;
     }
 
-    /// The oldest report. Only who has the lock of the core may take it, so that they are handled in order.
+    /// Pops the oldest report. The caller must hold the core's lock, so that reports are handled in order.
     pub fn next_report(&self) -> Option<DiskReport> {
         self.reports
             .lock()
@@ -137,7 +141,7 @@ impl DiskQueue {
         self.lock().ops.is_empty()
     }
 
-    /// Waits for work and takes all of it; `None` when there will be no more.
+    /// Blocks until jobs are queued and takes them all. Returns `None` once the queue is closed and empty.
     fn take(&self) -> Option<VecDeque<Job>> {
         let mut todo = self.lock();
         loop {
@@ -152,7 +156,7 @@ impl DiskQueue {
         }
     }
 
-    /// Leaves a report, and wakes the driver.
+    /// Queues a report and wakes the driver.
     fn report(&self, report: DiskReport) {
         self.leave(report);
         self.wake_driver();
@@ -162,7 +166,7 @@ impl DiskQueue {
         self.reported.notify_one();
     }
 
-    /// Leaves a report; one that says more replaces one of the same kind that nobody took yet.
+    /// Queues a report without waking the driver. Consecutive `Done` reports are coalesced into the newest.
     fn leave(&self, report: DiskReport) {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         if let (Some(DiskReport::Done(old)), DiskReport::Done(new)) = (reports.back_mut(), &report)

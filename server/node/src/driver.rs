@@ -1,11 +1,12 @@
-//! The task that brings inputs to the core.
+//! The driver: the tokio task that feeds inputs to the core.
 //!
-//! It takes what the sockets and the disk bring, some at a time, runs a turn of the core, and sleeps until something
-//! comes or the core's deadline. It runs on the threads of the sockets, mostly on the one that woke it, because waking
-//! another thread costs more than a request. It never waits for a socket or for the disk.
+//! The driver collects a batch of messages from the sockets and the disk, runs one turn of the core, and sleeps until
+//! more input arrives or the core's next deadline. It runs on the same worker threads as the sockets, usually on the
+//! thread that woke it, because waking another thread costs more than a request. It never blocks on a socket or on the
+//! disk.
 //!
-//! Each source of inputs has a time budget per turn, and the rest waits for the next turn. The core decides about the order
-//! of expensive requests, and about backpressure from the disk.
+//! Each input source has a time budget per turn; remaining messages wait for the next turn. The core, not the driver,
+//! schedules expensive requests and applies backpressure from the disk.
 
 mod keepalive;
 pub mod query;
@@ -34,33 +35,34 @@ pub use keepalive::Keepalive;
 pub use shared::SharedCore;
 use turn::Core;
 
-/// Messages that may wait for the core, from each of its two queues; who sends more waits.
+/// Capacity of each of the core's two input channels (clients and peers). Senders wait while a channel is full.
 pub const QUEUE_LEN: usize = 4096;
 
-/// Messages per turn. More share a write and a flush, fewer answer the first of them sooner.
+/// Maximum number of messages per source and turn. Larger batches share socket writes and fsyncs, but delay the first
+/// reply.
 const TURN_MAX: usize = 512;
 
-/// What the driver works with.
+/// The channels and shared state of the task that feeds inputs to the core.
 #[derive(Debug)]
 pub struct Driver {
-    /// Where the core is while the driver runs.
+    /// The lock that holds the core while the driver runs.
     pub core: Arc<SharedCore>,
-    /// To be published to.
+    /// The process-wide context, to which the driver publishes the core's status.
     pub context: Arc<ServerContext>,
-    /// Reports come from here.
+    /// The disk queue, from which the driver takes completion reports.
     pub disk: Arc<DiskQueue>,
-    /// From clients.
+    /// Messages from client connections.
     pub clients: mpsc::Receiver<ClientMessage>,
-    /// From peers.
+    /// Messages from other servers of the ensemble.
     pub peers: mpsc::Receiver<PeerMessage>,
-    /// From operators.
+    /// Queries and inputs from the admin port and other tasks of this process.
     pub queries: mpsc::Receiver<Query>,
-    /// Turns true when it is time to stop.
+    /// Becomes true when the driver must stop.
     pub stop: watch::Receiver<bool>,
 }
 
 impl Driver {
-    /// Starts the task; it ends after `stop` turned true, with everything handed to the disk.
+    /// Spawns the driver task. It ends when `stop` becomes true; by then all of the core's disk operations are queued.
     #[must_use]
     pub fn spawn(self, peer: Peer, router: Router) -> JoinHandle<()> {
         let core = Core::new(peer, router, self.context.clone(), self.disk.clone());
@@ -81,7 +83,7 @@ impl Driver {
             }
             let has_work = next.has_work || !peers.is_empty() || !clients.is_empty();
             if has_work {
-                // The sockets of this thread get their turn.
+                // Yield between consecutive turns, so that the socket tasks on this thread can run.
                 yield_now().await;
             }
             let mut query = None;
@@ -92,7 +94,8 @@ impl Driver {
                 Some(message) = self.peers.recv(), if !has_work => peers.push_back(message),
                 Some(message) = self.clients.recv(), if !has_work => {
                     clients.push_back(message);
-                    // While writes have to wait anyway, other connections that are ready may share their turn.
+                    // Writes must wait for the busy disk anyway, so let other ready connections add their requests to
+                    // this turn.
                     if self.disk.is_busy() {
                         yield_now().await;
                     }
@@ -112,12 +115,12 @@ impl Driver {
             });
         }
         let core = self.core.take();
-        // A large tree takes seconds to free.
+        // Drop the core on a blocking thread, because freeing a large tree takes seconds.
         spawn_blocking(move || drop(core));
     }
 }
 
-/// Fills a turn with what waits.
+/// Moves waiting messages from the channel into the turn's batch, up to `TURN_MAX`, without blocking.
 fn take_more<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
     let room = TURN_MAX.saturating_sub(turn.len());
     turn.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));

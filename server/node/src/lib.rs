@@ -1,4 +1,4 @@
-//! The Quorate server: the tokio shell around [`zk_core`] and [`zk_storage`].
+//! The Quorate server: the tokio-based IO shell around [`zk_core`] and [`zk_storage`].
 //!
 //! ```text
 //!   client_port --+                         +-- disk (storage thread)
@@ -6,8 +6,8 @@
 //!   quorum_port --+      |
 //!                        +--> router: outputs to sockets and disk;  context: status for admin, 4lw
 //! ```
-//! One thread owns the core; sockets are tasks; the disk is a thread. Every queue between them has a
-//! limit, and none of them can make the core wait.
+//! The core is behind one reader-writer lock. Each socket has a tokio task, and the disk has a dedicated thread. Every
+//! queue between them is bounded, and none of them can block the core.
 
 pub mod admin;
 pub mod backup;

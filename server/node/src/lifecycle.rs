@@ -1,4 +1,4 @@
-//! From the start of the process to its end.
+//! The lifecycle of the server process: startup, settings reload, leadership transfer and shutdown.
 
 pub mod dev;
 pub mod memory;

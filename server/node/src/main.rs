@@ -1,4 +1,4 @@
-//! The binary `quorate`: arguments, then the library.
+//! The `quorate` binary: parses the command line and calls into the library.
 
 mod allocator;
 
@@ -38,14 +38,14 @@ struct Arguments {
 /// Format of the log.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One object per line.
+    /// One JSON object per line.
     Json,
 }
 
 impl Format {
-    /// Switches the log on.
+    /// Initializes logging in this format, with `default` as the default levels.
     fn start(self, default: &Levels) -> Log {
         let format = match self {
             Self::Text => LogFormat::Text,
@@ -77,7 +77,7 @@ enum Command {
     },
     /// Print the status of a running server
     Status {
-        /// URL of its admin port
+        /// URL of the server's admin port
         #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
         admin: String,
     },
@@ -89,7 +89,7 @@ enum Command {
     /// Read and change znodes with the commands of zkCli; see `quorate cli --help`
     #[command(disable_help_flag = true)]
     Cli {
-        /// Options and a command
+        /// Options and command for the command line client
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, num_args = 0..)]
         words: Vec<String>,
     },
@@ -99,7 +99,7 @@ enum Command {
     /// Keep a backup of a server's data in an object store or a directory
     #[command(subcommand)]
     Backup(Backup),
-    /// Write a data directory with a state of a backup
+    /// Create a data directory from a backup
     Restore(RestoreArguments),
     /// Commands for the scripts of the drop-in images
     #[command(subcommand)]
@@ -150,7 +150,7 @@ fn main() -> ExitCode {
             }
         }
         Command::Cli { words } => {
-            // What a tool prints is what counts.
+            // Log only warnings, so that log lines do not clutter the command's output.
             let _log = format.start(&Levels::warn());
             quorate_cli::run(words).into()
         }

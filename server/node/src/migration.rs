@@ -1,8 +1,9 @@
-//! Gives a new server the vote of a stopped old one, and gives it back: see [`crate::config::Migration`].
+//! Moves the vote from a stopped old server to its replacement, and back for a rollback. See
+//! [`crate::config::Migration`].
 //!
-//! Either way a server takes over an id without knowing what was acknowledged under it. So a barrier comes first: a
-//! write that the other voters commit while nobody votes under that id. They then have all that was ever committed,
-//! and so has the server through which the write went.
+//! In both directions, a server takes over an id without knowing which transactions were acknowledged under that id. A
+//! barrier therefore comes first: a write that the other voters commit while no server votes under that id. Afterwards
+//! those voters have every committed transaction, and so does the server that submitted the write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -20,28 +21,28 @@ use crate::config::Migration;
 use crate::context::ServerContext;
 use crate::net::client_port::{CallError, ClientPort, Superuser};
 
-/// Bound of a barrier: a request that takes longer may come from an operator that has been replaced.
+/// Timeout of the barrier write. A request that takes longer may come from an operator that has since been replaced.
 const BARRIER_MAX: Duration = Duration::from_secs(4);
 
-/// Between two looks at the disk.
+/// Interval between checks whether the barrier write is durable on this server's disk.
 const DISK_POLL: Duration = Duration::from_millis(2);
 
-/// Stands for "no generation".
+/// Sentinel for "no generation"; real generations are not negative.
 const NONE: i64 = -1;
 
-/// What is asked of a new server.
+/// A migration step that the operator requests from a new server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Action {
-    /// The old server is stopped: vote in its place.
+    /// Start voting in place of the old server, which has been stopped.
     Vote,
-    /// Stop voting.
+    /// Stop voting, as the first step of a rollback.
     Withdraw,
-    /// Make it safe for the old server to start again with its outdated disk.
+    /// Commit a barrier write, after which the old server can safely start again with its outdated disk.
     Release,
 }
 
-/// Why it was not done.
+/// The reason why a migration action was refused or failed.
 #[derive(Debug, Error)]
 pub(crate) enum Refused {
     #[error(
@@ -62,12 +63,12 @@ pub(crate) enum Refused {
     Disk(#[from] std::io::Error),
 }
 
-/// What was asked of this process.
+/// The state of the migration requests that this process has received.
 #[derive(Debug)]
 pub struct Requests {
-    /// The highest generation so far. Held while a request is carried out.
+    /// The highest request generation seen, which fences off stale requests. The lock is held while a request executes.
     generation: tokio::sync::Mutex<i64>,
-    /// The vote on disk is not that of this process.
+    /// Set before the vote file is changed. From then on the process must restart, and refuses further requests.
     restarts: AtomicBool,
     released: AtomicI64,
 }
@@ -82,14 +83,14 @@ impl Default for Requests {
     }
 }
 
-/// The migration, unless it is over.
+/// Returns the configured migration, unless the committed config shows that it is complete.
 fn under_way<'a>(context: &'a ServerContext, status: &Status) -> Option<&'a Migration> {
     let members = &status.configs.as_ref()?.committed;
     let migration = context.settings.migration.as_ref();
     migration.filter(|migration| !migration.is_over(members))
 }
 
-/// How far it is.
+/// Builds the migration section of `/v1/status`; `None` if no migration is in progress.
 pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<MigrationPage> {
     let migration = under_way(context, status)?;
     let requests = &context.migration;
@@ -104,7 +105,7 @@ pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<Migration
     })
 }
 
-/// Why this server must not vote.
+/// Returns the reason why this server must not take over the vote, or `None` if it may.
 fn problem(migration: &Migration, status: &Status) -> Option<String> {
     let configs = status.configs.as_ref()?;
     if !status.serving {
@@ -117,11 +118,12 @@ fn problem(migration: &Migration, status: &Status) -> Option<String> {
     if configs.proposed.is_some() {
         return Some("a reconfiguration is in progress".to_owned());
     }
-    // Static members are not taken from the leader.
+    // Check the leader's config if known: with static membership, this server does not adopt it, so its own may differ.
     migration.mismatch(status.leader_config.as_ref().unwrap_or(&configs.committed))
 }
 
-/// Carries out a request, unless one of a higher generation came before it. Returns whether the process has to restart.
+/// Executes a migration action, unless a request of a higher generation came first. Returns whether the process must
+/// restart.
 pub(crate) async fn carry_out(
     port: &Arc<ClientPort>,
     action: Action,
@@ -163,7 +165,8 @@ pub(crate) async fn carry_out(
             info!("migration: withdrawing the vote of server {}", migration.id);
         }
     }
-    // First: whoever reads the status must not take a server that may come back with a vote for one without.
+    // Set the flag before writing the vote file: the status must never show a server as non-voting if it could restart
+    // with the vote.
     requests.restarts.store(true, Ordering::SeqCst);
     let migration = migration.clone();
     let written = tokio::task::spawn_blocking(move || migration.set_vote(!migration.votes));
@@ -171,7 +174,8 @@ pub(crate) async fn carry_out(
     Ok(true)
 }
 
-/// Has a write committed that changes nothing, and waits until it is on this server's disk.
+/// Commits a no-op write through this server, and waits until it is durable on the local disk. Returns the status after
+/// that write.
 async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
     let queries = &port.context.queries;
     let stops = || CallError::Closed("the server is shutting down".to_owned());

@@ -1,4 +1,4 @@
-//! `quorate status`: asks a running server's admin port.
+//! `quorate status`: a minimal blocking HTTP client that fetches the status from a running server's admin port.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,40 +8,40 @@ use thiserror::Error;
 
 use quorate_cli::terminal::{self, Shape};
 
-/// A server that is there answers within this.
+/// Timeout for connecting, for sending a request, and for reading the status response.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// Longest answer that is taken, bytes.
+/// Maximum number of response bytes that are read.
 const ANSWER_LEN_MAX: u64 = 1024 * 1024;
 
-/// No status to be had.
+/// An error while sending a request to a server's admin port.
 #[derive(Debug, Error)]
 pub enum StatusError {
-    /// The address is not understood.
+    /// The admin address is not an IP address or `localhost` with a port.
     #[error("{0:?} is not an admin address; write for example http://127.0.0.1:8080")]
     Address(String),
-    /// No connection or no answer.
+    /// The connection failed or timed out.
     #[error("{address}: {source}; check that the server runs and that this is its admin port")]
     Io {
-        /// The address, as it was given.
+        /// The admin port's IP address and port.
         address: String,
-        /// As the system says it.
+        /// The underlying OS error.
         source: std::io::Error,
     },
-    /// An answer that is no status.
+    /// The response body is not JSON.
     #[error("{address}: unexpected answer: {answer:?}")]
     Answer {
-        /// The address, as it was given.
+        /// The admin port's IP address and port.
         address: String,
-        /// The beginning of it.
+        /// The first 200 characters of the response.
         answer: String,
     },
 }
 
-/// Prints the status as indented JSON.
+/// Fetches the server's status and prints it as indented JSON.
 ///
 /// # Errors
-/// No status to be had.
+/// Fails if the address is invalid, the server is unreachable, or the response is not JSON.
 pub fn print(admin: &str) -> Result<(), StatusError> {
     let page = fetch(admin)?;
     let text = format!("{page:#}");
@@ -49,15 +49,16 @@ pub fn print(admin: &str) -> Result<(), StatusError> {
     Ok(())
 }
 
-/// Asks for `/v1/status`.
+/// Fetches `/v1/status` from the admin port at `admin`.
 ///
 /// # Errors
-/// No status to be had.
+/// Fails if the address is invalid, the server is unreachable, or the response is not JSON.
 pub fn fetch(admin: &str) -> Result<serde_json::Value, StatusError> {
     request(admin, "GET /v1/status", None, ANSWER_MAX)
 }
 
-/// Sends a method and a path without a body, and reads the answer as JSON.
+/// Sends an HTTP request without a body and parses the response body as JSON. `line` is the method and path, and
+/// `within` is the read timeout.
 pub(crate) fn request(
     admin: &str,
     line: &str,
@@ -73,7 +74,7 @@ pub(crate) fn request(
     } else {
         address.to_owned()
     };
-    // Addresses only: a static binary cannot use the C library's resolver.
+    // Accept only IP addresses, because a static binary cannot use the C library's resolver.
     let socket: std::net::SocketAddr = address
         .parse()
         .map_err(|_| StatusError::Address(admin.to_owned()))?;

@@ -1,8 +1,14 @@
-//! Who may do what on the admin port: [`admit`] decides for every way in, by the list in `routes.rs`.
+//! Authorization on the admin port. [`authorize`] checks each request against the policy of its route in `routes.rs`.
 //!
-//! Callers are nobody, who shows no login; somebody, whose login any client could make up; somebody whom the
-//! ACL of the root names for everything; and super. A local caller could read the data directory, and
-//! needs no login to operate the server. A caller is local if it has the admin token, or connects from a trusted loopback.
+//! There are four classes of caller:
+//! - anonymous: sends no login;
+//! - authenticated: sends any digest login, which proves little because any client can make one up;
+//! - root admin: the ACL of `/` grants all permissions to this login by name;
+//! - the superuser.
+//!
+//! Independently of its class, a caller is local if it presents the admin token, or connects from loopback while
+//! loopback is trusted. A local caller could read the data directory anyway, so it needs no login to operate the
+//! server.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -14,23 +20,23 @@ use super::token;
 use crate::config::PageLogin;
 use crate::context::ServerContext;
 
-/// When a kind of caller may use a way in.
+/// The condition under which a class of caller may use an admin route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum May {
-    /// From everywhere.
+    /// Allowed from any address.
     Always,
-    /// From the same machine only.
+    /// Allowed only for local callers (trusted loopback or admin token).
     Here,
-    /// Unless `quorate.page.login=required`.
+    /// Allowed unless `quorate.page.login=required`.
     Open,
-    /// The same, and from the same machine in any case.
+    /// Allowed for local callers, and for remote callers unless `quorate.page.login=required`.
     OpenOrHere,
-    /// Not at all.
+    /// Always denied.
     Never,
 }
 
 impl May {
-    /// Whether it is so for who asks from this machine or from another, where a login is required or not.
+    /// Whether access is allowed for a local or remote caller under the given `quorate.page.login` setting.
     #[must_use]
     pub fn holds(self, here: bool, login: PageLogin) -> bool {
         let open = login == PageLogin::Optional;
@@ -43,7 +49,7 @@ impl May {
         }
     }
 
-    /// As docs/security.md says it.
+    /// Returns the label of this grant in the access table of docs/security.md.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -56,52 +62,53 @@ impl May {
     }
 }
 
-/// Who may use a way in; super may in any case.
+/// The access policy of an admin route: one grant per class of caller. The superuser is always allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Who {
-    /// Without a login.
+    /// Grant for callers without a login.
     pub nobody: May,
-    /// With any login.
+    /// Grant for callers with any digest login.
     pub somebody: May,
-    /// With one that the ACL of the root names for everything.
+    /// Grant for logins to which the ACL of `/` gives all permissions by name.
     pub named: May,
 }
 
 impl Who {
-    /// What says no more than metrics do.
+    /// Policy for routes that reveal no more than the metrics do.
     pub(super) const ANYONE: Self = Self::all(May::Always);
 
-    /// What tells of clients, sessions, paths and settings: open as in Apache, until a login is required.
+    /// Policy for routes that reveal clients, sessions, paths or settings. They are open, as in Apache ZooKeeper,
+    /// unless `quorate.page.login=required`.
     pub(super) const LOOKERS: Self = Self {
         named: May::Always,
         ..Self::all(May::Open)
     };
 
-    /// What forgets counts, at which scripts of one machine may go on.
+    /// Policy for routes that reset statistics. Local scripts can still call them when a login is required.
     pub(super) const COUNTERS: Self = Self {
         named: May::Always,
         ..Self::all(May::OpenOrHere)
     };
 
-    /// What shows as much as the ACLs of nodes let the login see.
+    /// Policy for routes that show znodes. A login is required, and the znodes' ACLs decide what it can see.
     pub(super) const READERS: Self = Self {
         nobody: May::Never,
         ..Self::LOOKERS
     };
 
-    /// What shows or replaces everything, whatever ACLs say.
+    /// Policy for routes that export or replace the whole tree, bypassing znode ACLs.
     pub(super) const NAMED: Self = Self {
         named: May::Always,
         ..Self::all(May::Never)
     };
 
-    /// What changes who leads, and nothing that stays.
+    /// Policy for leadership transfer, which changes the leader but no data or configuration.
     pub(super) const HERE_OR_NAMED: Self = Self {
         named: May::Always,
         ..Self::all(May::Here)
     };
 
-    /// What changes the server or the ensemble.
+    /// Policy for routes that modify the server or the ensemble.
     pub(super) const HERE_OR_SUPER: Self = Self::all(May::Here);
 
     const fn all(may: May) -> Self {
@@ -113,11 +120,12 @@ impl Who {
     }
 }
 
-/// Whom the login of a request names, for answers that depend on it.
+/// The authenticated identities of a request, passed as an extension to handlers that check ACLs.
 #[derive(Debug, Clone)]
 pub(super) struct Identities(pub(super) Vec<Id>);
 
-/// Lets a request in or not: 401 where a login is missing or none, 403 where another one is needed.
+/// Checks a request against an access policy. Rejects it with 401 if the login is missing or malformed, and with 403 if
+/// the login lacks the privilege.
 pub(super) async fn admit(
     context: &ServerContext,
     who: Who,
@@ -131,7 +139,7 @@ pub(super) async fn admit(
     let trusts_loopback = admin.is_some_and(|admin| admin.trusts_loopback);
     let here =
         trusts_loopback && is_here(from, headers) || token::is_shown(headers, &context.admin_token);
-    // A server that expects proxies lets nobody change anything without a credential, not even statistics.
+    // If loopback is untrusted (the server expects proxies), even resetting statistics requires a credential.
     let is_open = trusts_loopback || who != Who::COUNTERS;
     let login = admin
         .filter(|_| is_open)
@@ -159,10 +167,10 @@ pub(super) async fn admit(
     }
 }
 
-/// Whether who asks is on this machine; a proxy here that says that it asks for others is not.
+/// Whether a request comes from the loopback address and has no header that marks it as forwarded by a proxy.
 fn is_here(from: SocketAddr, headers: &HeaderMap) -> bool {
     const OF_PROXIES: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
-    // Istio's sidecar connects from 127.0.0.6, without such a header.
+    // Not all of 127.0.0.0/8: Istio's sidecar forwards remote requests from 127.0.0.6, without a proxy header.
     const LOCAL: [IpAddr; 2] = [
         IpAddr::V4(Ipv4Addr::LOCALHOST),
         IpAddr::V6(Ipv6Addr::LOCALHOST),
@@ -171,7 +179,7 @@ fn is_here(from: SocketAddr, headers: &HeaderMap) -> bool {
         && !OF_PROXIES.iter().any(|name| headers.contains_key(*name))
 }
 
-/// Whom the header names: at least one.
+/// Parses the `Authorization` header into at least one identity, or rejects the request with 401.
 fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, Refusal> {
     let refused = |why| Refusal::new(StatusCode::UNAUTHORIZED, why);
     let Some(value) = headers.get(header::AUTHORIZATION) else {
@@ -181,7 +189,7 @@ fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, R
     let text = value.to_str().map_err(|_| denied())?;
     let (scheme, credential) = text.split_once(' ').unwrap_or((text, ""));
     let auth = &context.settings.auth;
-    // The scheme ip says nothing beside the address, which everybody has.
+    // Accept only `digest`. The `ip` scheme would prove nothing, because every caller has an address.
     if scheme != "digest" || !auth.schemes.contains(scheme) {
         return Err(denied());
     }

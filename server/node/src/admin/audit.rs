@@ -1,6 +1,7 @@
-//! What the audit log has of the admin port: requests that do more than look, and logins that are refused.
+//! Audit logging for the admin port: privileged operations and rejected logins.
 //!
-//! Apache ZooKeeper tells neither. Who transfers the leadership or takes the whole state away is worth knowing.
+//! Apache ZooKeeper audits neither, but administrators need to know who transferred the leadership or downloaded a
+//! snapshot.
 
 use std::net::SocketAddr;
 
@@ -8,14 +9,15 @@ use axum::http::{HeaderMap, StatusCode, header};
 
 use crate::observability::audit::{AUTHENTICATE, Asked, Audit, Outcome};
 
-/// What a header says of who asks; never the password.
+/// The scheme and user name from an `Authorization` header. Never holds the password.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Login {
     scheme: Option<String>,
     user: Option<String>,
 }
 
-/// Tells of a request that was answered with `status`; `operation` is what it does beside looking.
+/// Writes an audit record for a completed request if its route is audited (`operation` is set) or its login was
+/// rejected.
 pub(super) fn tell(
     audit: &Audit,
     from: SocketAddr,
@@ -47,11 +49,11 @@ fn outcome(status: StatusCode) -> Outcome {
     }
 }
 
-/// Who asks, as the header says.
+/// Extracts the claimed scheme and user name from the `Authorization` header, without verifying them.
 pub(super) fn login(headers: &HeaderMap) -> Option<Login> {
     let text = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    // What has no space, or no colon, may be a password alone; and where the scheme was forgotten, what
-    // stands in its place is a user with the beginning of one.
+    // Keep passwords out of the audit log. A value without a space or a colon may be a bare password, and if the caller
+    // omitted the scheme, the first word may be `user:` followed by part of the password.
     let is_scheme = |word: &str| word.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
     let parts = text.split_once(' ').filter(|(scheme, _)| is_scheme(scheme));
     let user = parts.and_then(|(_, credential)| credential.split_once(':'));

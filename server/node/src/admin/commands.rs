@@ -1,7 +1,7 @@
-//! `/commands/*` of the admin port: names, dispatch and the frame around every answer.
+//! Apache's `/commands/*` API on the admin port: dispatch by name, and the JSON envelope of every response.
 //!
-//! Source: `JettyAdminServer`, `Commands`, `JsonOutputter` of Apache ZooKeeper 3.9. Errors of a
-//! command are answered with status 200 and a text in `error`, as there.
+//! Mirrors `JettyAdminServer`, `Commands` and `JsonOutputter` of Apache ZooKeeper 3.9. As in Apache, a failed command
+//! usually responds with status 200 and a message in the `error` field.
 
 mod connections;
 mod download;
@@ -26,7 +26,7 @@ use crate::context::ServerContext;
 use crate::net::client_port::NOT_SERVING;
 use crate::restore::Restorer;
 
-/// Commands that do not need a server that serves.
+/// Commands that also work while the server is not serving clients.
 const ALWAYS: [&str; 6] = [
     "environment",
     "get_trace_mask",
@@ -36,7 +36,7 @@ const ALWAYS: [&str; 6] = [
     "zabstate",
 ];
 
-/// What the commands share.
+/// State shared by the `/commands/*` handlers.
 #[derive(Debug, Clone)]
 pub(super) struct Shared {
     context: Arc<ServerContext>,
@@ -46,7 +46,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Nothing was asked so far.
     pub(super) fn new(restorer: Restorer) -> Self {
         Self {
             context: restorer.port.context.clone(),
@@ -57,8 +56,8 @@ impl Shared {
     }
 }
 
-/// What answers the command `name` where it is called `asked`: without a name all are listed, and a name in
-/// braces stands for those that there are not.
+/// Returns the handler for the command `name` when it is called as `alias`. An empty `name` selects the index of all
+/// commands, and a path parameter in braces selects the handler for unknown commands.
 pub(super) fn answer_to(shared: &Shared, name: &'static str, asked: &'static str) -> MethodRouter {
     let answer = match name {
         "" => get(index),
@@ -88,7 +87,8 @@ async fn unknown(Path(asked): Path<String>) -> Response {
     refused(StatusCode::OK, &asked, &format!("Unknown command: {asked}"))
 }
 
-/// The members of an answer; `error` comes last, after `command`, unless the command set it.
+/// The fields of a command's JSON response, in order. The envelope appends `command`, and then `error` unless the
+/// command has set that field itself.
 pub(super) type Members = Vec<(String, Json)>;
 
 fn answer(status: StatusCode, mut members: Members, name: &str, error: Option<&str>) -> Response {
@@ -101,7 +101,7 @@ fn answer(status: StatusCode, mut members: Members, name: &str, error: Option<&s
     (status, kind, Json::Object(members).print()).into_response()
 }
 
-/// The answer that says why a command is not carried out.
+/// Builds the JSON response of a command that failed or was rejected.
 pub(super) fn refused(status: StatusCode, name: &str, error: &str) -> Response {
     answer(status, Vec::new(), name, Some(error))
 }
@@ -128,7 +128,7 @@ async fn command(
     }
 }
 
-/// What a command says; `None` when the core does not answer any more.
+/// Runs a command and returns the fields of its response, or `None` if the core has stopped.
 async fn members(
     context: &ServerContext,
     name: &str,
@@ -172,7 +172,7 @@ async fn members(
         "watches" => lists::watches(context).await?,
         "watches_by_path" => lists::watches_by_path(context).await?,
         "zabstate" => members::zab_state(context),
-        // `ruok` and `observer_connection_stat_reset` say nothing more.
+        // `ruok` and `observer_connection_stat_reset` return no fields of their own.
         _ => Members::new(),
     })
 }

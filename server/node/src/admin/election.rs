@@ -1,11 +1,11 @@
-//! Elections and synchronizations as JSON.
+//! Converts the core's election and synchronization status to the JSON types of the admin API.
 
 use quorate_admin::status::{ElectionPage, SynchronizationPage, VoterPage};
 use zk_core::Mono;
 use zk_core::status::{ElectionStatus, Synchronization, VoterStatus};
 use zk_wire::election::ServerState;
 
-/// The election as it is, or was, at `at`.
+/// Converts an election status to its JSON form, with durations measured up to the time `at`.
 pub(crate) fn election_page(election: &ElectionStatus, at: Mono) -> ElectionPage {
     ElectionPage {
         round: election.round.0,

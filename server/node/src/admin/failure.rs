@@ -1,4 +1,4 @@
-//! Answers that say why something was not done.
+//! Error responses of the admin API.
 
 use std::borrow::Cow;
 
@@ -9,26 +9,27 @@ use serde::Serialize;
 
 use crate::context::ServerContext;
 
-/// Why something was not done.
+/// The JSON body of an error response.
 #[derive(Debug, Serialize)]
 struct Failure {
     error: String,
 }
 
-/// An answer that says why something was not done.
+/// Builds an error response with the body `{"error": "..."}`.
 pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response {
     let error = error.into();
     (status, Json(Failure { error })).into_response()
 }
 
-/// The answer to a request that is meant for another instance of this server; `None` if it is not.
+/// Returns a 409 response if the request names an instance id other than this process's, which means that the server
+/// has restarted since the caller read its status.
 pub(super) fn restarted(context: &ServerContext, instance_id: Option<&str>) -> Option<Response> {
     let why = "this server has restarted since its status was read; read the status again";
     let is_other = instance_id.is_some_and(|instance_id| instance_id != context.instance_id);
     is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 
-/// A request that is not let in.
+/// The HTTP status and message with which the admin port rejects a request before its handler runs.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) status: StatusCode,
@@ -36,7 +37,6 @@ pub(super) struct Refusal {
 }
 
 impl Refusal {
-    /// With the status and the reason.
     pub(super) fn new(status: StatusCode, why: impl Into<Cow<'static, str>>) -> Self {
         let why = why.into();
         Self { status, why }

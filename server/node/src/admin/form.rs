@@ -1,5 +1,5 @@
-//! `POST /v1/form`: whoever manages the ensemble says that this server's empty directory never held
-//! anything, so that an ensemble can form although `db.autocreate` is off.
+//! `POST /v1/form`: the operator or an administrator asserts that this server's empty data directory never held data.
+//! The server then gets its vote, so that an ensemble can bootstrap although `db.autocreate` is off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use zk_storage::restored;
 use super::failure::{failure, restarted};
 use crate::context::ServerContext;
 
-/// How long the word may take to the disk.
+/// Maximum time to wait until the permission to bootstrap is durable on disk.
 const DURABLE_MAX: Duration = Duration::from_secs(10);
 
-/// What is asked.
+/// Query parameters of `POST /v1/form`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Asked {
@@ -30,13 +30,13 @@ pub(super) struct Asked {
     restored: bool,
 }
 
-/// The answer of a server that has its vote.
+/// The success response of `POST /v1/form`: the server may now vote.
 #[derive(Debug, Serialize)]
 struct Done {
     formed: bool,
 }
 
-/// Handles the request.
+/// Handles `POST /v1/form`: lets this server vote with its empty data directory, or with a staged restored state.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,
@@ -47,11 +47,11 @@ pub(super) async fn post(
             "the ensemble is missing: add ?ensembleId= with the quorate.ensembleId of zoo.cfg";
         return failure(StatusCode::BAD_REQUEST, why);
     };
-    // Whoever means another ensemble knows nothing about this server's directory.
+    // A caller that manages a different ensemble cannot know whether this data directory ever held data.
     if let Some(why) = other_ensemble(context.settings.ensemble_id.as_deref(), &asked) {
         return failure(StatusCode::CONFLICT, why);
     }
-    // The directory that was seen empty may be gone with the process that had it.
+    // The caller's check that the directory is new is valid only for the process instance whose status it read.
     if let Some(refusal) = restarted(&context, instance_id.as_deref()) {
         return refusal;
     }
@@ -100,7 +100,7 @@ pub(super) async fn post(
     }
 }
 
-/// Makes the restored state the data of this server, durably; the process starts again with it.
+/// Durably adopts the staged restored state as this server's data, and restarts the process to load it.
 async fn take_restored(context: &Arc<ServerContext>) -> Response {
     let stops = || {
         let why = "the server is shutting down";
@@ -123,7 +123,7 @@ async fn take_restored(context: &Arc<ServerContext>) -> Response {
     (StatusCode::OK, Json(Done { formed: true })).into_response()
 }
 
-/// Why the server is not of the ensemble that is meant; `None`: it is.
+/// Returns an error message unless this server's ensemble id is set and equals the requested id.
 fn other_ensemble(own: Option<&str>, asked: &str) -> Option<String> {
     match own {
         None => Some(format!(

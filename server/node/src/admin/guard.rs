@@ -1,4 +1,4 @@
-//! What every request passes before it is answered, and what every answer carries.
+//! Middleware of the admin port: access checks and auditing for every request, and security headers on every response.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use super::sites::{self, Names};
 use super::way::Way;
 use crate::context::ServerContext;
 
-/// What browsers may do with an answer: nothing but what the page needs, which is all served here.
+/// The `Content-Security-Policy` header. It allows only the same-origin resources that the web UI needs.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
                       connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Stands before one way in.
+/// Middleware state for the access checks of one admin route.
 #[derive(Debug, Clone)]
 pub(super) struct Guard {
     context: Arc<ServerContext>,
@@ -29,7 +29,6 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// Before `way`.
     pub(super) fn new(context: Arc<ServerContext>, names: Arc<Names>, way: Way) -> Self {
         Self {
             context,
@@ -52,7 +51,8 @@ impl Guard {
     }
 }
 
-/// Has a request answered if it is let in, and tells the audit log what there is to tell.
+/// Middleware that runs the handler only if the request passes the access checks, and then writes the audit record if
+/// one is due.
 pub(super) async fn pass(
     State(guard): State<Guard>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
@@ -73,7 +73,7 @@ pub(super) async fn pass(
     response
 }
 
-/// Puts the headers on that keep browsers from doing more with an answer than the page needs.
+/// Adds the browser security headers: content security policy, and no framing, sniffing, referrer or caching.
 pub(super) async fn protected(mut response: Response) -> Response {
     let fixed = [
         (header::CONTENT_SECURITY_POLICY, POLICY),

@@ -1,17 +1,18 @@
-//! JSON as Apache's admin server prints it: a blank on both sides of the colon, lists on one line.
+//! A JSON printer that matches the format of Apache's admin server: a space on both sides of the colon, and arrays on
+//! one line.
 //!
-//! Source: Jackson's `DefaultPrettyPrinter`, as observed on Apache ZooKeeper 3.9. Probes are written
-//! with `grep`, so the spelling matters.
+//! Mirrors Jackson's `DefaultPrettyPrinter`, as observed on Apache ZooKeeper 3.9. Users' probes match the output with
+//! `grep`, so the exact format matters.
 
 use std::fmt::Write as _;
 
-/// A value; members of an object keep their order.
+/// A JSON value whose objects keep their fields in insertion order.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Json {
     Null,
     Bool(bool),
     Int(i64),
-    /// A number as it is to be printed.
+    /// A preformatted number, printed verbatim.
     Number(String),
     Text(String),
     List(Vec<Json>),
@@ -19,28 +20,28 @@ pub(super) enum Json {
 }
 
 impl Json {
-    /// A count; more than 63 bits are none.
+    /// Converts an unsigned count to a JSON integer, saturating at `i64::MAX`.
     pub(super) fn count(n: u64) -> Self {
         Self::Int(i64::try_from(n).unwrap_or(i64::MAX))
     }
 
-    /// A text.
+    /// Creates a JSON string.
     pub(super) fn text(text: impl Into<String>) -> Self {
         Self::Text(text.into())
     }
 
-    /// An object from its members.
+    /// Creates a JSON object from key-value pairs, keeping their order.
     pub(super) fn object<K: Into<String>>(members: impl IntoIterator<Item = (K, Json)>) -> Self {
         let members = members.into_iter();
         Self::Object(members.map(|(key, value)| (key.into(), value)).collect())
     }
 
-    /// A list of texts.
+    /// Creates a JSON array of strings.
     pub(super) fn texts<T: Into<String>>(texts: impl IntoIterator<Item = T>) -> Self {
         Self::List(texts.into_iter().map(|t| Self::Text(t.into())).collect())
     }
 
-    /// The whole text.
+    /// Serializes the value in the format of Jackson's pretty printer.
     pub(super) fn print(&self) -> String {
         let mut out = String::new();
         self.write(0, &mut out);

@@ -1,9 +1,9 @@
-//! Connections of the admin port and of the port for metrics: HTTP/1.1, and HTTPS with the keys for other
-//! servers.
+//! Accepts and serves HTTP/1.1 connections on the admin port and the metrics port. The admin port can also speak HTTPS,
+//! with the quorum TLS keys.
 //!
-//! Whoever reaches the port may connect. So places are few and shared evenly (`crate::net::door`), requests have to
-//! come in time, and answers have to be taken. How long an answer takes to be made, and how long a stream
-//! lasts, is up to the handlers.
+//! Anyone who can reach a port may connect. The number of connections is therefore limited and shared fairly between
+//! source addresses, and timeouts apply to reading a request and to stalled writes. The handlers themselves limit how
+//! long they run and how long a stream lasts.
 
 mod timely;
 mod watched;
@@ -32,34 +32,34 @@ use crate::observability::metrics::{Counter, Limit};
 use timely::Timely;
 use watched::Watched;
 
-/// `admin.idleTimeout` where there is no admin port, but one for metrics.
+/// Idle timeout of the metrics port if the admin port is disabled and `admin.idleTimeout` does not apply.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Longest head of a request, bytes.
+/// Maximum size of the request line and headers, in bytes.
 const HEAD_LEN_MAX: usize = 64 * 1024;
 
-/// The answer to plain HTTP where that is not taken.
+/// Response body for plain HTTP requests when `admin.forceHttps` is set.
 const HTTPS_ONLY: &str = "this port speaks HTTPS only (admin.forceHttps)\n";
 
-/// What the connections of a port share.
+/// State shared by all connections of one HTTP port.
 struct Port {
     door: Arc<Door>,
-    /// `admin.idleTimeout`.
+    /// Timeout for reading a request and for stalled writes (`admin.idleTimeout`).
     patience: Duration,
-    /// `None`: HTTPS is not spoken.
+    /// The TLS configuration, or `None` if the port speaks only plain HTTP.
     https: Option<Arc<Contexts>>,
-    /// What is served.
+    /// The router for HTTPS connections.
     app: Router,
-    /// What is served to those who come by plain HTTP.
+    /// The router for plain HTTP connections. With `admin.forceHttps` it rejects every request.
     plain: Router,
-    /// How many do where HTTPS is spoken.
+    /// Counts plain HTTP connections to a port that also offers HTTPS.
     insecure: Arc<Counter>,
 }
 
-/// Serves the admin port until the task is ended.
+/// Serves the admin port until the task is cancelled.
 ///
 /// # Errors
-/// None; what goes wrong with the listener is logged and tried again.
+/// Never fails: accept errors are logged and retried.
 pub(super) async fn serve(
     context: &Arc<ServerContext>,
     listener: TcpListener,
@@ -74,10 +74,10 @@ pub(super) async fn serve(
     accept_all(port, listener).await
 }
 
-/// Serves the port of the metrics provider, which speaks plain HTTP, until the task is ended.
+/// Serves the metrics provider's port over plain HTTP until the task is cancelled.
 ///
 /// # Errors
-/// As [`serve`].
+/// Never fails: accept errors are logged and retried.
 pub(super) async fn serve_metrics(
     context: &Arc<ServerContext>,
     listener: TcpListener,
@@ -106,10 +106,10 @@ async fn accept_all(port: Port, listener: TcpListener) -> std::io::Result<()> {
 }
 
 impl Port {
-    /// A port that speaks plain HTTP.
+    /// Creates a port that speaks only plain HTTP.
     fn new(name: &'static str, context: &ServerContext, app: Router) -> Self {
         let admin = context.settings.admin.as_ref();
-        // Once for all requests.
+        // Finalize the router once here, so that axum does not repeat that work for each request.
         let app: Router = app.with_state(());
         Self {
             door: Door::new(
@@ -125,7 +125,8 @@ impl Port {
         }
     }
 
-    /// Finds out whether the other side speaks TLS, and serves it; returns why it ended early.
+    /// Detects from the first byte whether the client speaks TLS, and serves the connection. An error is the reason why
+    /// the connection ended early.
     async fn greet(
         &self,
         stream: TcpStream,
@@ -164,7 +165,7 @@ impl Port {
         }
     }
 
-    /// Answers requests until there are none any more.
+    /// Serves HTTP/1.1 requests on the stream until the connection closes.
     async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         app: &Router,
@@ -175,13 +176,13 @@ impl Port {
         let service = service_fn(|request: Request<Incoming>| {
             let mut request = request.map(|body| Timely::new(body, self.patience));
             request.extensions_mut().insert(ConnectInfo(address));
-            // A router is always ready.
+            // An axum router is always ready, so `poll_ready` can be skipped.
             app.clone().call(request)
         });
         let stream = Watched::new(stream, place.clone(), self.patience);
         http1::Builder::new()
             .timer(TokioTimer::new())
-            // It runs between two requests, too.
+            // This timeout also runs between requests, so it closes idle keep-alive connections.
             .header_read_timeout(self.patience)
             .max_buf_size(HEAD_LEN_MAX)
             .serve_connection(TokioIo::new(stream), service)

@@ -1,6 +1,6 @@
-//! `/v1/log/level`: what the log has, and other levels for a while.
+//! `/v1/log/level`: shows the log levels, and overrides them temporarily.
 //!
-//! What is asked for here ends by itself, and with the process: `quorate.log.level` is for what is to stay.
+//! An override expires by itself and does not survive a restart. Permanent levels belong in `quorate.log.level`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,27 +14,27 @@ use serde::{Deserialize, Serialize};
 use super::failure::failure;
 use crate::context::ServerContext;
 
-/// How long levels stay that are asked for without a time, s.
+/// Default duration of a log level override, in seconds.
 const SECONDS: u64 = 600;
 
-/// The longest time, s.
+/// Maximum duration of a log level override, in seconds.
 const SECONDS_MAX: u64 = 86_400;
 
-/// What is asked.
+/// Query parameters of `POST /v1/log/level`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Asked {
     level: Option<String>,
     seconds: Option<u64>,
 }
 
-/// The levels in force.
+/// The response of `/v1/log/level`: the log levels currently in effect.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Page {
     level: String,
-    /// start, settings or request.
+    /// Origin of the current log levels: `start`, `settings` or `request`.
     source: &'static str,
-    /// How long they stay; `None`: until there are others.
+    /// Time until the override expires; `None` if the levels are not temporary.
     seconds_left: Option<u64>,
 }
 
@@ -53,7 +53,7 @@ fn page(context: &ServerContext) -> Response {
     (StatusCode::OK, Json(page)).into_response()
 }
 
-/// Changes; without a level, what was asked for before ends.
+/// Overrides the log levels for a limited time. A request without `level` cancels all overrides.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,

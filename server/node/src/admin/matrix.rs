@@ -1,4 +1,5 @@
-//! Every way in, tried by everybody from everywhere: who is let in is whom the list names.
+//! Access matrix tests: call every admin route as every class of caller, locally and remotely, and compare the result
+//! with the route's declared policy.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -33,7 +34,7 @@ use crate::net::messages::PeerMessage;
 use crate::observability::telemetry::Telemetry;
 use zk_client::{Client, Connect, CreateMode, Options};
 
-/// Bound of every wait; reached only by a failure.
+/// Timeout of every wait in these tests. Only a failing test reaches it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const HERE: &str = "127.0.0.1:1";
@@ -43,7 +44,8 @@ const SUPER: &str = "super:pw";
 const NAMED: &str = "boss:pw";
 const KNOWN: &str = "alice:pw";
 
-/// A server alone within the process, whose admin port has no socket: requests come from where a test says.
+/// An in-process standalone server. Tests call its admin router directly, without a socket, so they can choose the
+/// source address of each request.
 struct Server {
     app: Router,
     client: SocketAddr,
@@ -51,7 +53,7 @@ struct Server {
     queue: Arc<DiskQueue>,
     driver: tokio::task::JoinHandle<()>,
     storage: JoinHandle<()>,
-    /// The core takes a channel that is closed for an endless stream.
+    /// Keeps the driver's channel for peer messages open for the lifetime of the test server.
     _to_core: mpsc::Sender<PeerMessage>,
     _dir: tempfile::TempDir,
 }
@@ -114,7 +116,8 @@ impl Server {
         server
     }
 
-    /// The admin port goes by a picture of the core, which is a little older than what clients see.
+    /// Polls `/readyz` until it succeeds. The admin port uses the published status, which lags slightly behind the
+    /// core.
     async fn wait_serving(&self) {
         let serves = async {
             while !self.ask(HERE, "GET", "/readyz", &[]).await.is_success() {
@@ -124,7 +127,7 @@ impl Server {
         tokio::time::timeout(PATIENCE, serves).await.unwrap();
     }
 
-    /// Has the root name somebody, and gives somebody else a node.
+    /// Grants `boss` all permissions on `/`, and creates the node `/own`, which only `alice` can access.
     async fn fill(&self) {
         let (client, _notices) = Client::start(Options {
             connect: Connect::parse(&self.client.to_string()).unwrap(),
@@ -145,7 +148,7 @@ impl Server {
         client.close().await.unwrap();
     }
 
-    /// The status of an answer.
+    /// Sends a request from the source address `from` with the given headers, and returns the response status.
     async fn ask(
         &self,
         from: &str,
@@ -176,13 +179,13 @@ fn id(login: &str) -> Id {
     Id::new("digest", &DigestAlgorithm::Sha1.identity(login.as_bytes()))
 }
 
-/// A path that the way answers.
+/// Returns a concrete request path for a route, with its path parameters filled in.
 fn path(way: &Way) -> String {
     let path = way.path().replace("{file}", "page.css");
     path.replace("{command}", "nosuch")
 }
 
-/// Whether the guard let a request in.
+/// Whether the response status shows that the request passed the access checks.
 fn is_in(status: StatusCode) -> bool {
     ![401, 403, 415, 421].contains(&status.as_u16())
 }
@@ -259,7 +262,7 @@ async fn pages_of_other_sites_get_nothing_and_do_nothing() {
             let status = ask(&[("host", "localhost:8080"), foreign]).await;
             assert_eq!(status, 403, "{way:?} {foreign:?}");
         }
-        // A link leads to the page and nowhere else.
+        // Following a link from another site is allowed only for the entry routes of the web UI.
         let link = [
             ("sec-fetch-site", "cross-site"),
             ("sec-fetch-mode", "navigate"),

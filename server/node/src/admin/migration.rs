@@ -1,4 +1,4 @@
-//! `POST /v1/migration`: moves the vote between this server and the old one whose place it takes.
+//! `POST /v1/migration`: moves the vote between an old server and this server, which replaces it in a migration.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::failure::{failure, restarted};
 use crate::migration::{self, Action, Refused};
 use crate::net::client_port::ClientPort;
 
-/// What is asked.
+/// Query parameters of `POST /v1/migration`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Asked {
     action: Action,
@@ -22,13 +22,13 @@ pub(super) struct Asked {
     generation: u32,
 }
 
-/// The answer when it is done.
+/// The success response of `POST /v1/migration`, which reports whether the server is about to restart.
 #[derive(Debug, Serialize)]
 struct Done {
     restarts: bool,
 }
 
-/// Handles the request.
+/// Handles `POST /v1/migration`, and schedules a restart if the action changed this server's vote.
 pub(super) async fn post(
     State(port): State<Arc<ClientPort>>,
     Query(asked): Query<Asked>,
@@ -36,7 +36,7 @@ pub(super) async fn post(
     if let Some(refusal) = restarted(&port.context, asked.instance_id.as_deref()) {
         return refusal;
     }
-    // A task of its own: a client that leaves must not end it between the write to disk and the restart.
+    // Spawn a task, so that a client disconnect cannot cancel the action between the disk write and the restart.
     let done = tokio::spawn(async move {
         let generation = i64::from(asked.generation);
         let restarts = migration::carry_out(&port, asked.action, generation).await?;

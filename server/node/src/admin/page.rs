@@ -1,8 +1,8 @@
-//! The page for people, at `/ui`: a little HTML, style and script in the binary, and what they ask for.
+//! The web UI at `/ui`: HTML, CSS and JavaScript embedded in the binary, and the API endpoints that they call.
 //!
-//! The page itself says nothing about the server; all of that comes by `/v1/overview`, its stream and
-//! `/v1/znodes`, which are not for everybody. There are no cookies: nothing is sent that a page of
-//! somebody else could send in a visitor's name.
+//! The static files reveal nothing about the server. All data comes from `/v1/overview`, its event stream and
+//! `/v1/znodes`, which are access-controlled. The UI uses no cookies, so another site cannot send requests with a
+//! visitor's credentials.
 
 mod members;
 mod names;
@@ -28,12 +28,13 @@ pub(super) use znodes::get as znodes;
 
 const PAGE: &str = include_str!("page/page.html");
 
-/// Where the page says whether a login is needed before anything is asked for.
+/// The HTML attribute that tells the UI's script whether to ask for a login first. It is rewritten if a login is
+/// required.
 const LOGIN_MARK: &str = "data-login=\"optional\"";
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// Name, type and text of what is served beside the page.
+/// File name, content type and content of each static asset of the web UI.
 const FILES: [(&str, &str, &str); 8] = [
     (
         "page.css",
@@ -49,7 +50,7 @@ const FILES: [(&str, &str, &str); 8] = [
     ("znodes.js", SCRIPT, include_str!("page/znodes.js")),
 ];
 
-/// What the handlers share.
+/// State shared by the handlers of the web UI.
 #[derive(Debug)]
 pub(super) struct Shared {
     clients: Arc<ClientPort>,
@@ -60,7 +61,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Nothing was asked so far.
     pub(super) fn new(clients: Arc<ClientPort>) -> Self {
         let admin = clients.context.settings.admin.as_ref();
         Self {
@@ -77,17 +77,17 @@ impl Shared {
     }
 }
 
-/// Browsers find the page; whoever else asks finds nothing here, as in Apache.
+/// Handles `GET /`: redirects browsers to the web UI. Other clients get 404, as from Apache ZooKeeper.
 pub(super) async fn root(headers: HeaderMap) -> Response {
     let accepted = headers.get(header::ACCEPT).and_then(|v| v.to_str().ok());
     if accepted.is_some_and(|kinds| kinds.contains("text/html")) {
-        // Relative, so that it holds behind a proxy that puts a path in front.
+        // A relative redirect also works behind a proxy that adds a path prefix.
         return Redirect::to("ui").into_response();
     }
     StatusCode::NOT_FOUND.into_response()
 }
 
-/// The page itself.
+/// Serves the HTML document of the web UI.
 pub(super) async fn page(State(shared): State<Arc<Shared>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "text/html; charset=utf-8")];
     (kind, page_text(shared.login)).into_response()
@@ -100,7 +100,7 @@ fn page_text(login: PageLogin) -> String {
     }
 }
 
-/// What is served beside it.
+/// Serves a static asset of the web UI by file name.
 pub(super) async fn file(Path(name): Path<String>) -> Response {
     match FILES.iter().find(|(known, ..)| *known == name) {
         Some((_, kind, text)) => ([(header::CONTENT_TYPE, *kind)], *text).into_response(),

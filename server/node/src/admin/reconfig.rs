@@ -1,7 +1,7 @@
-//! `POST /v1/reconfig`: changes the members as a client of this very server would.
+//! `POST /v1/reconfig`: changes the ensemble's membership through an in-process client of this server.
 //!
-//! What ZooKeeper's clients say with `reconfig`, incremental and conditional on a version, for whoever
-//! manages the ensemble and has no client at hand.
+//! This is ZooKeeper's incremental `reconfig` operation, optionally conditional on the config version, for
+//! administrators and tools that have no ZooKeeper client.
 
 use std::sync::Arc;
 
@@ -20,31 +20,31 @@ use zk_wire::membership::{Membership, ServerSpec};
 use super::failure::failure;
 use crate::net::client_port::{ClientPort, InProcessError, change_members};
 
-/// Longest body, bytes.
+/// Maximum size of the request body, in bytes.
 pub(super) const BODY_LEN_MAX: usize = 64 * 1024;
 
-/// What is asked.
+/// The JSON body of `POST /v1/reconfig`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct Asked {
-    /// The version of the config that is changed, hexadecimal; `None`: whichever is in force.
+    /// The expected config version in hexadecimal; `None` applies the change unconditionally.
     from_version: Option<String>,
-    /// `server.N=..` lines, of new members and of those whose line changes.
+    /// The `server.N=..` lines of the members to add or change.
     joining: Vec<String>,
-    /// Ids.
+    /// The server ids of the members to remove.
     leaving: Vec<i64>,
 }
 
-/// The config that is in force now.
+/// The success response of `POST /v1/reconfig`: the new config.
 #[derive(Debug, Serialize)]
 struct Done {
-    /// Hexadecimal.
+    /// The new config version in hexadecimal.
     version: String,
-    /// Its lines.
+    /// The lines of the new config.
     members: Vec<String>,
 }
 
-/// Handles the request.
+/// Handles `POST /v1/reconfig`. Status 504 means that the outcome of the change is unknown.
 pub(super) async fn post(
     State(port): State<Arc<ClientPort>>,
     body: Result<Bytes, BytesRejection>,
@@ -91,7 +91,7 @@ fn done(config: &[u8]) -> Response {
     (StatusCode::OK, Json(done)).into_response()
 }
 
-/// The request of a client; says what is wrong with the body.
+/// Parses and validates the JSON body into a ZooKeeper `reconfig` request. The error is a message for the caller.
 fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
     const FORM: &str = "write for example {\"fromVersion\": \"100000005\", \"joining\": \
                         [\"server.4=host:2888:3888:participant;2181\"], \"leaving\": [2]}";
@@ -129,7 +129,7 @@ fn version(hex: &str) -> Option<i64> {
     (version >= 0 && !hex.starts_with('+')).then_some(version)
 }
 
-/// One `server.N=..` line, with a client port, as Apache demands of who joins.
+/// Validates one `server.N=..` line. As in Apache ZooKeeper, a joining member must have a client port.
 fn check_line(line: &str) -> Result<(), String> {
     let bad = |why: String| Err(format!("joining: {line:?}: {why}"));
     let parts = line.split_once('=');
@@ -143,7 +143,7 @@ fn check_line(line: &str) -> Result<(), String> {
     if !id.parse().is_ok_and(|id| Sid(id).is_usable()) {
         return bad(format!("{id:?} is not a server id"));
     }
-    // A comma would be the beginning of another line.
+    // The lines are later joined with commas, so a comma here would inject another server line.
     if value.contains([',', '=']) {
         return bad("write one server per entry".into());
     }
@@ -154,7 +154,7 @@ fn check_line(line: &str) -> Result<(), String> {
     }
 }
 
-/// An error of the protocol by its name, and what to do.
+/// Formats the ZooKeeper error code of a failed reconfiguration as its name plus a suggested remedy.
 fn explained(code: i32, version: i64) -> String {
     let Some(code) = ErrorCode::from_wire(code) else {
         return format!("error {code}");

@@ -1,4 +1,4 @@
-//! `POST /v1/restore`: restores the subtree that `quorate restore --path` has put into the data directory.
+//! `POST /v1/restore`: restores the subtree that `quorate restore --path` has staged in the data directory.
 
 use axum::Json;
 use axum::extract::State;
@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use super::failure::failure;
 use crate::restore::{self, RestoreError, Restorer, Summary, staged};
 
-/// Handles the request.
+/// Handles `POST /v1/restore`: restores or previews the staged subtree, and responds with a summary.
 pub(super) async fn post(State(restorer): State<Restorer>) -> Response {
     match run(&restorer).await {
         Ok(summary) => Json(summary).into_response(),
@@ -17,7 +17,7 @@ pub(super) async fn post(State(restorer): State<Restorer>) -> Response {
     }
 }
 
-/// The status of the answer.
+/// Maps a restore error to its HTTP status.
 pub(super) fn status_of(error: &RestoreError) -> StatusCode {
     match error {
         RestoreError::Busy => StatusCode::CONFLICT,

@@ -1,6 +1,6 @@
-//! Every way in at the admin port, and every four-letter word: what it is for and who may use it.
+//! The table of all admin routes with their access policies, and the table of all four-letter words.
 //!
-//! The router is built from this list and from nothing else, and docs/security.md shows it to people.
+//! The router is built from the route table alone. A test checks that docs/security.md matches both tables.
 
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
@@ -10,17 +10,17 @@ use super::sites::Called;
 use super::way::Way;
 use super::{form, log_level, migration, page, reconfig, restore, transfer};
 
-/// What stands for a command that there is not.
+/// The catch-all path for unknown commands.
 const UNKNOWN: &str = "/{command}";
 
-/// The one that has a port of its own, too.
+/// The `/metrics` route, which is served on both the admin port and the metrics port.
 pub(super) const METRICS: Way = Way::get("/metrics", Who::ANYONE, "metrics for Prometheus", |s| {
     get(super::metrics_page).with_state(s.context())
 })
 .called(Called::AnyName)
 .early();
 
-/// All ways in, commands by their names.
+/// All routes of the admin port. Apache's commands come last, sorted by name.
 pub static WAYS: &[Way] = &[
     Way::get(
         "/livez",
@@ -286,20 +286,20 @@ pub static WAYS: &[Way] = &[
     ),
 ];
 
-/// The names of all commands, sorted.
+/// Returns the names of all Apache admin commands in sorted order, without aliases.
 pub(super) fn commands() -> impl Iterator<Item = &'static str> {
     let names = WAYS.iter().filter_map(Way::command_name);
     names.filter(|name| !name.is_empty() && *name != UNKNOWN.trim_start_matches('/'))
 }
 
-/// A word on the client port, where nobody logs in before it.
+/// A four-letter word. These commands arrive on the client port without authentication.
 #[derive(Debug, Clone, Copy)]
 pub struct Word {
-    /// The four letters.
+    /// The command as a client sends it, such as `ruok`.
     pub name: &'static str,
-    /// Whether it is answered also where `4lw.commands.whitelist` does not list it.
+    /// Whether the command is enabled even if `4lw.commands.whitelist` does not list it.
     pub always: bool,
-    /// What it is for.
+    /// The description of the command in docs/security.md.
     pub what: &'static str,
 }
 
@@ -313,7 +313,7 @@ impl Word {
     }
 }
 
-/// The words that Apache knows.
+/// All four-letter words of Apache ZooKeeper.
 pub static WORDS: &[Word] = &[
     Word::listed("conf", "ports, directories, limits, members"),
     Word::listed("cons", "every client connection"),
@@ -344,7 +344,7 @@ mod tests {
     use crate::admin::May;
     use crate::config::PageLogin;
 
-    /// The lines of a table of docs/security.md, by the beginning of its head.
+    /// Returns the body rows of the table in docs/security.md whose header row starts with `head`.
     fn documented(head: &str) -> Vec<&'static str> {
         let page = include_str!("../../../../docs/security.md");
         let lines = page.lines().skip_while(|line| !line.starts_with(head));

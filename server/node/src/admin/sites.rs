@@ -1,9 +1,9 @@
-//! What browsers may do here in the name of people who visit other sites: nothing.
+//! Protects the admin port against cross-site request forgery (CSRF) and DNS rebinding.
 //!
-//! A browser calls whatever a page tells it to, a forwarded port of this machine too. It says which page asks
-//! (`Origin`, `Sec-Fetch-Site`), and by which name it calls (`Host`): a name that is made to lead here, by
-//! whoever owns it, makes a page of theirs look like one of this server. Programs say none of this, or the
-//! address that they call.
+//! Any web page can make a visitor's browser call the admin port, even through a local port forward. Browsers identify
+//! the calling page in `Origin` and `Sec-Fetch-Site`, so cross-site requests are rejected. With DNS rebinding, an
+//! attacker's domain resolves to this server and the attacker's page appears same-origin, so `Host` must be a known
+//! name of this server. Other HTTP clients send neither browser header, and their `Host` is the address that they dial.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,7 @@ use super::failure::Refusal;
 use crate::config::Settings;
 use crate::context::ServerContext;
 
-/// Ends of names that nobody can have on the internet.
+/// Domain suffixes that cannot be registered on the public internet, and are therefore safe from DNS rebinding.
 const LOCAL_ENDS: [&str; 7] = [
     ".svc",
     ".cluster.local",
@@ -27,34 +27,34 @@ const LOCAL_ENDS: [&str; 7] = [
     ".test",
 ];
 
-/// What comes before the domain of a cluster in the names of its Services and pods.
+/// The label that precedes the cluster domain in the DNS names of Kubernetes Services and pods.
 const OF_SERVICES: &str = ".svc.";
 
-/// Longest piece of a header that is echoed, characters.
+/// Maximum number of characters of a rejected `Host` header that the error message repeats.
 const SHOWN_LEN_MAX: usize = 100;
 
-/// How a way in is called.
+/// Selects the `Host` and cross-site checks that apply to a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Called {
-    /// By machines that look after the server, whatever they call it.
+    /// Accepts any `Host` header, because probes and metrics scrapers may use any name for the server.
     AnyName,
-    /// By the names of the server.
+    /// Requires the `Host` header to be a known name of this server.
     OwnName,
-    /// The same; and links on other sites may lead here.
+    /// Requires a known `Host` header, but lets a browser follow a link from another site to this route.
     Linked,
 }
 
-/// The names of this server that do not change.
+/// The accepted `Host` names that are fixed at startup. Names from the membership are checked separately.
 #[derive(Debug)]
 pub(super) struct Names {
-    /// Of the machine.
+    /// The machine's host name, in lower case.
     own: String,
-    /// `quorate.admin.hosts`.
+    /// The names and `*.domain` patterns from `quorate.admin.hosts`.
     listed: Vec<String>,
 }
 
 impl Names {
-    /// Those that settings and machine give.
+    /// Reads the machine's host name and `quorate.admin.hosts`.
     pub(super) fn new(settings: &Settings) -> Self {
         let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let admin = settings.admin.as_ref();
@@ -64,7 +64,8 @@ impl Names {
         }
     }
 
-    /// Whether the server may be called so; `name` is in lower case.
+    /// Whether the lower-case `name` is an acceptable `Host`: a single label, an IP address, a private domain, the
+    /// machine's host name, or a configured name.
     fn have(&self, name: &str) -> bool {
         let listed = |entry: &String| match entry.strip_prefix('*') {
             Some(end) => end.starts_with('.') && name.ends_with(end),
@@ -78,7 +79,7 @@ impl Names {
     }
 }
 
-/// Refuses what a page of another site asks for.
+/// Rejects cross-site requests, unknown `Host` names, and POSTs with the content type of a browser form.
 pub(super) fn check(
     context: &ServerContext,
     names: &Names,
@@ -105,13 +106,13 @@ pub(super) fn check(
     Ok(())
 }
 
-/// The value of a header; of one that is no text a text that means nothing.
+/// Returns a header's value. A value that is not visible ASCII becomes `"?"`, which matches no expected value.
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let value = headers.get(name)?;
     Some(value.to_str().unwrap_or("?"))
 }
 
-/// Whether another page than one of this server asks.
+/// Whether `Sec-Fetch-Site` or `Origin` shows that the request comes from a page of another origin.
 fn is_foreign(headers: &HeaderMap) -> bool {
     let site = text(headers, "sec-fetch-site");
     if site.is_some_and(|site| !matches!(site, "same-origin" | "none")) {
@@ -121,7 +122,7 @@ fn is_foreign(headers: &HeaderMap) -> bool {
     let origins = headers.get_all(header::ORIGIN);
     let is_own = |origin: &HeaderValue| {
         let (scheme, from) = origin.to_str().ok()?.split_once("://")?;
-        // Browsers leave out the port that the scheme has anyway; others may not.
+        // Ignore the scheme's default port: browsers omit it, but other clients may include it.
         let port = if scheme == "https" { ":443" } else { ":80" };
         let bare = |host: &'_ str| host.strip_suffix(port).unwrap_or(host).to_ascii_lowercase();
         (!from.is_empty() && bare(from) == bare(host)).then_some(())
@@ -129,7 +130,7 @@ fn is_foreign(headers: &HeaderMap) -> bool {
     origins.iter().any(|origin| is_own(origin).is_none())
 }
 
-/// Refuses to be called by a name that somebody else may own.
+/// Rejects an unknown `Host` header with status 421, to prevent DNS rebinding.
 fn check_host(headers: &HeaderMap, known: impl Fn(&str) -> bool) -> Result<(), Refusal> {
     for host in headers.get_all(header::HOST) {
         if host.is_empty() {
@@ -149,7 +150,7 @@ fn check_host(headers: &HeaderMap, known: impl Fn(&str) -> bool) -> Result<(), R
     Ok(())
 }
 
-/// The name without port and brackets, in lower case.
+/// Normalizes a `Host` value: strips the port, IPv6 brackets and a trailing dot, and converts to lower case.
 fn host_name(host: &str) -> Option<String> {
     let authority: Authority = host.parse().ok()?;
     let name = authority.host().trim_matches(['[', ']']);
@@ -157,7 +158,7 @@ fn host_name(host: &str) -> Option<String> {
     (!name.is_empty()).then(|| name.to_ascii_lowercase())
 }
 
-/// Whether the config has this name, or one in the same cluster.
+/// Whether `name` is a host in the ensemble's config, or a DNS name in the same Kubernetes cluster as such a host.
 fn is_of_members(context: &ServerContext, name: &str) -> bool {
     let settings = &context.settings;
     let in_force = context.ensemble().map(|(_, members)| members);
@@ -178,7 +179,8 @@ fn means(line: &ServerSpec, name: &str) -> bool {
     })
 }
 
-/// Whether `name` is one of the cluster in which `host` is a pod, or short for that pod.
+/// Whether `name` is a short form of the pod DNS name `host` or of a Service of its ensemble, or is any Service or pod
+/// name under the same cluster domain.
 fn is_near_pod(host: &str, name: &str) -> bool {
     let (pod, domain) = match host.split_once(OF_SERVICES) {
         Some((pod, domain)) => (pod, Some(domain)),
@@ -192,8 +194,9 @@ fn is_near_pod(host: &str, name: &str) -> bool {
         || domain.is_some_and(|domain| name.ends_with(&format!("{OF_SERVICES}{domain}")))
 }
 
-/// Whether `name` is short for a Service of the same ensemble, `orders-client.shop` for one whose pods are behind
-/// `orders-peers`. Just any name of this namespace is not enough: `dev` is one, and ends names on the internet.
+/// Whether `name` is the `SERVICE.NAMESPACE` form of a Service of the pod's ensemble, such as `orders-client.shop` for
+/// a pod behind `orders-peers`. Matching only the namespace would be unsafe, because a namespace such as `dev` is also
+/// a public top-level domain.
 fn is_kin_service(pod: &str, name: &str) -> bool {
     let mut labels = pod.rsplit('.');
     let (Some(namespace), Some(service)) = (labels.next(), labels.next()) else {
@@ -206,8 +209,8 @@ fn is_kin_service(pod: &str, name: &str) -> bool {
     })
 }
 
-/// Refuses what a browser sends for a page of another site without asking the server first. Programs may
-/// say that it is a form: curl does, of whatever it posts.
+/// Rejects the content types that a browser can POST cross-site without a CORS preflight. URL-encoded forms are
+/// accepted from non-browser clients, because curl uses that type by default.
 fn check_type(headers: &HeaderMap) -> Result<(), Refusal> {
     let Some(kind) = text(headers, header::CONTENT_TYPE.as_str()) else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `GET /v1/status`.
+//! `GET /v1/status`: the server's role, zxids, config and settings as JSON, for the operator and the kubectl plugin.
 
 use std::sync::Arc;
 
@@ -14,19 +14,19 @@ use super::election::{election_page, synchronization_page};
 use crate::context::ServerContext;
 use crate::lifecycle::reload::InForce;
 
-/// The answer of `/v1/status` while the data directory is read: what is known by then.
+/// The response of `/v1/status` while the server is still loading its data directory.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReadingPage {
-    /// Why there is no more.
+    /// A message that explains why the full status is not available yet.
     error: String,
     version: &'static str,
     #[serde(rename = "life")]
     instance_id: String,
     ensemble_id: Option<String>,
-    /// Nodes so far.
+    /// Number of znodes loaded so far.
     nodes_read: u64,
-    /// Transactions of the log so far.
+    /// Number of logged transactions replayed so far.
     txns_read: u64,
     uptime_ms: u64,
 }
@@ -46,7 +46,7 @@ pub(super) async fn status(State(context): State<Arc<ServerContext>>) -> Respons
         txns_read,
         uptime_ms: context.clock.elapsed_ms(),
     };
-    // Not 200: whoever decides by a status must not take this server for an empty one.
+    // Respond with 503, so that the operator cannot mistake a server that is still loading for an empty one.
     (StatusCode::SERVICE_UNAVAILABLE, Json(page)).into_response()
 }
 
@@ -112,7 +112,7 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
     }
 }
 
-/// The config of a standalone server.
+/// Returns the empty config, with version 0, that a standalone server reports.
 fn no_config() -> ConfigPage {
     ConfigPage {
         version: "0".into(),

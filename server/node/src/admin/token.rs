@@ -1,6 +1,7 @@
-//! The admin token: proof that a caller can read the data directory, where a source address proves nothing.
+//! The admin token: a bearer token that proves that a caller can read the data directory. It identifies local callers
+//! where the source address cannot be trusted.
 //!
-//! Each process makes a new one. It is written only if `quorate.admin.trustLoopback` is off.
+//! Each process generates a new token, and writes it to disk only if `quorate.admin.trustLoopback` is off.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -12,23 +13,23 @@ use sha1::{Digest as _, Sha1};
 
 const FILE_NAME: &str = "admin.token";
 
-/// Writes the token, readable by this user only.
+/// Writes the token to `admin.token` in the data directory, readable only by the server's user.
 ///
 /// # Errors
-/// The file cannot be written.
+/// Fails if the file cannot be written.
 pub fn write(data_dir: &Path, token: &str) -> io::Result<()> {
     let mut options = fs::OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(0o600);
-    // All tokens have one length, and overwriting also works on a full disk.
+    // Overwrite in place without truncating. All tokens have the same length, so this also works on a full disk.
     let mut file = options.open(data_dir.join(FILE_NAME))?;
     file.write_all(token.as_bytes())?;
     file.set_len(token.len() as u64)
 }
 
-/// Reads the token of the server that uses a data directory.
+/// Reads the admin token of the server that uses `data_dir`.
 ///
 /// # Errors
-/// There is none, or it cannot be read.
+/// Fails if the token file is missing or unreadable.
 pub fn read(data_dir: &Path) -> io::Result<String> {
     let path = data_dir.join(FILE_NAME);
     fs::read_to_string(&path).map_err(|e| {
@@ -37,11 +38,11 @@ pub fn read(data_dir: &Path) -> io::Result<String> {
     })
 }
 
-/// Whether a request has the token.
+/// Whether the request presents `token` as its bearer token.
 pub(super) fn is_shown(headers: &HeaderMap, token: &str) -> bool {
     let shown = headers
         .get(header::AUTHORIZATION)
         .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-    // The time to compare hashes reveals nothing of the token.
+    // Compare hashes, so that the timing of the comparison reveals nothing about the token.
     shown.is_some_and(|shown| Sha1::digest(shown) == Sha1::digest(token))
 }

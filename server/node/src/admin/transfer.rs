@@ -1,6 +1,7 @@
-//! `POST /v1/leader/transfer`: transfers the leadership.
+//! `POST /v1/leader/transfer`: transfers the leadership to another voter.
 //!
-//! Query: `target`, a server id; `deadlineMs`, after which the leader keeps the leadership.
+//! The query parameter `target` is the new leader's server id. After `deadlineMs`, the transfer is abandoned and this
+//! server stays the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,13 +15,13 @@ use zk_wire::Sid;
 use crate::context::ServerContext;
 use crate::lifecycle::transfer;
 
-/// Deadline when none is asked for, ms.
+/// Default deadline of a leadership transfer.
 const DEADLINE_MS: u64 = 2_000;
 
-/// Longest deadline: clients are held meanwhile.
+/// Maximum deadline of a leadership transfer. Client requests wait during a transfer, so it must be short.
 const DEADLINE_MAX_MS: u64 = 10_000;
 
-/// What is asked.
+/// Query parameters of `POST /v1/leader/transfer`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Asked {
@@ -28,17 +29,17 @@ pub(super) struct Asked {
     deadline_ms: Option<u64>,
 }
 
-/// The answer.
+/// The response body of `POST /v1/leader/transfer`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Outcome {
-    /// Who leads now; `None`: as before.
+    /// The id of the new leader; `None` if the transfer failed.
     leader: Option<i64>,
-    /// Why not.
+    /// The reason why the transfer failed.
     error: Option<String>,
 }
 
-/// Handles the request.
+/// Handles `POST /v1/leader/transfer`, and responds with 409 if the transfer fails.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
     Query(asked): Query<Asked>,

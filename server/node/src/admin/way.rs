@@ -1,5 +1,5 @@
-//! What a way in is made of, and the router that is made of all of them: each answer stands behind the same
-//! guard.
+//! Defines an admin route, and builds the axum router from the route table. Every route is wrapped in the same
+//! access-control middleware.
 
 use std::sync::Arc;
 
@@ -17,39 +17,39 @@ use crate::context::ServerContext;
 use crate::net::client_port::ClientPort;
 use crate::restore::Restorer;
 
-/// Where commands are unless `admin.commandURL` says otherwise.
+/// The default path prefix of Apache's commands (`admin.commandURL`).
 const COMMANDS: &str = "/commands";
 
-/// One way in.
+/// One route of the admin port: its method, path, access policy and handler.
 #[derive(Debug, Clone, Copy)]
 pub struct Way {
-    /// GET or POST.
+    /// The HTTP method, `GET` or `POST`.
     pub method: &'static str,
-    /// The path; of a command what stands behind `admin.commandURL`.
+    /// The URL path. For an Apache command, it is relative to `admin.commandURL`.
     path: &'static str,
-    /// Who may use it.
+    /// The classes of caller that may use the route.
     pub who: Who,
-    /// What it is for.
+    /// The description of the route in docs/security.md.
     pub what: &'static str,
-    /// What the audit log calls it, where it does more than look.
+    /// The operation name in the audit log; `None` if the route is not audited.
     pub(super) reported: Option<&'static str>,
-    /// How it is called.
+    /// The `Host` and cross-site checks that apply to the route.
     pub(super) called: Called,
-    /// Whether it has something to tell before the data directory is read.
+    /// Whether the route is available while the server is still loading its data directory.
     pub(super) early: bool,
     answer: Answer,
 }
 
-/// What answers.
+/// The kind of handler behind an admin route.
 #[derive(Debug, Clone, Copy)]
 enum Answer {
-    /// A page of our own.
+    /// A Quorate endpoint, with the function that builds its handler.
     Page(fn(&Shared) -> MethodRouter),
-    /// A command of Apache's, with its other paths.
+    /// One of Apache's admin commands, with the paths of its aliases.
     Command(&'static [&'static str]),
 }
 
-/// What the answers share.
+/// The state from which the handlers of all admin routes are built.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) clients: Arc<ClientPort>,
@@ -140,7 +140,7 @@ impl Way {
         }
     }
 
-    /// The path, of commands where they are without `admin.commandURL`.
+    /// Returns the full URL path, assuming the default `admin.commandURL` for Apache's commands.
     #[must_use]
     pub fn path(&self) -> String {
         let url = match self.answer {
@@ -150,7 +150,7 @@ impl Way {
         format!("{url}{}", self.path)
     }
 
-    /// Each path with what answers there, where commands are below `url`.
+    /// Returns the route's path and alias paths, each with its handler. `url` is the path prefix of Apache's commands.
     fn open(&self, shared: &Shared, url: &str) -> Vec<(String, MethodRouter)> {
         match self.answer {
             Answer::Page(answer) => vec![(self.path.to_owned(), answer(shared))],
@@ -166,12 +166,12 @@ impl Way {
         }
     }
 
-    /// The name of a command; `None` for other pages.
+    /// Returns the name of the Apache command, or `None` if the route is a Quorate endpoint.
     pub(super) fn command_name(&self) -> Option<&'static str> {
         matches!(self.answer, Answer::Command(_)).then(|| bare(self.path))
     }
 
-    /// Says why a request is not let in.
+    /// Builds the response to a rejected request, in Apache's format for a command and in Quorate's format otherwise.
     pub(super) fn refused(&self, Refusal { status, why }: Refusal) -> Response {
         match self.answer {
             Answer::Page(_) => failure(status, why),
@@ -180,12 +180,12 @@ impl Way {
     }
 }
 
-/// Without the slash.
+/// Strips the leading slash from a path.
 fn bare(path: &'static str) -> &'static str {
     path.strip_prefix('/').unwrap_or(path)
 }
 
-/// All that the admin port answers.
+/// Builds the router of the admin port from the route table.
 pub(super) fn router(clients: Arc<ClientPort>) -> Router {
     let context = clients.context.clone();
     let admin = context.settings.admin.as_ref();
@@ -208,7 +208,7 @@ pub(super) fn router(clients: Arc<ClientPort>) -> Router {
     app.layer(middleware::map_response(guard::protected))
 }
 
-/// Only `/metrics`.
+/// Builds the router of the metrics port, which serves only `/metrics`.
 pub(super) fn metrics_router(context: Arc<ServerContext>) -> Router {
     let names = Arc::new(Names::new(&context.settings));
     let answer = get(super::metrics_page).with_state(context.clone());

@@ -1,4 +1,4 @@
-//! Opens the data directory and folds what is in it into what the core starts with.
+//! Locks the data directory and recovers the core's initial state from the snapshot and the transaction log.
 
 use std::path::PathBuf;
 
@@ -15,42 +15,42 @@ use crate::config::{MembersFrom, Mode, Settings};
 use crate::lifecycle::peer_config::history_limits;
 use crate::lifecycle::shutdown::exit_code;
 
-/// The data directory cannot be used.
+/// An error while opening or recovering the data directory.
 #[derive(Debug, Error)]
 pub enum OpenError {
-    /// As storage says.
+    /// An error from the storage layer.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Damage, and no other server to take the state from. What can still be had must not be lost by what is
-    /// done about it.
+    /// The data is damaged, and there is no other voter to recover it from. The message warns against repairs that
+    /// would destroy the data that is still readable.
     #[error(
         "{0}; no other server has a copy of this server's data: restore the file from a backup, or see with \
          `quorate inspect` what can still be read. Keep all files until then"
     )]
     Alone(StorageError),
-    /// The file of the members is another one than the one of its version.
+    /// The membership file and the config in the recovered tree have the same version but different members.
     #[error(
         "{} and the tree have different members for the same version {version:x}; {remedy}",
         path.display()
     )]
     Members {
-        /// The file.
+        /// The path of the file that lists the members.
         path: PathBuf,
-        /// The version that it has.
+        /// The config version that both the file and the tree claim.
         version: i64,
-        /// What to do.
+        /// Advice for the administrator on how to resolve the mismatch.
         remedy: &'static str,
     },
 }
 
 impl OpenError {
-    /// Whether another process has the directory.
+    /// Whether the error is that another process holds the lock on the data directory.
     #[must_use]
     pub fn is_lock(&self) -> bool {
         matches!(self, Self::Storage(StorageError::Locked { .. }))
     }
 
-    /// Apache's exit code for it.
+    /// Returns the exit code that Apache ZooKeeper uses for this kind of error.
     #[must_use]
     pub fn exit_code(&self) -> i32 {
         let error = match self {
@@ -74,22 +74,23 @@ impl OpenError {
     }
 }
 
-/// A directory that is ready to be written to, and what was in it.
+/// A recovered data directory: the storage, ready for writes, and the state that was read from it.
 pub struct Opened {
-    /// For the storage thread.
+    /// The open storage, to be moved to the storage thread.
     pub storage: Storage<StdFs>,
-    /// For the core.
+    /// The recovered state with which the core starts.
     pub recovery: Recovery,
-    /// For the metrics.
+    /// The durations of the recovery, for the startup metrics.
     pub reported: Timings,
-    /// The zxid of a restored state that waits beside the data.
+    /// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
     pub restored: Option<Zxid>,
 }
 
-/// Takes the directory for this process.
+/// Opens the data directory and locks it for this process.
 ///
 /// # Errors
-/// A directory that is somebody else's, or not accessible; it is not changed then.
+/// Fails, without modifying the directory, if it is inaccessible, is locked by another process, or belongs to another
+/// server or ensemble.
 pub fn lock(settings: &Settings) -> Result<Storage<StdFs>, OpenError> {
     let config = StorageConfig {
         log_dir: settings.data_log_dir.clone(),
@@ -107,10 +108,12 @@ pub fn lock(settings: &Settings) -> Result<Storage<StdFs>, OpenError> {
     Ok(Storage::open(StdFs, config)?)
 }
 
-/// Reads all that is in it, which takes seconds where there is much; `reading` tells how far it is.
+/// Recovers the state from the snapshot and the log, and reports progress to `progress`. A large directory takes
+/// seconds. If the data is damaged and other voters exist, the server starts empty and without a vote.
 ///
 /// # Errors
-/// A directory that is damaged; it is not changed then.
+/// Fails if the directory cannot be read, if it is damaged and no other voter exists, or if the membership file
+/// contradicts the tree. Damaged files are left unchanged.
 pub fn read(
     mut storage: Storage<StdFs>,
     settings: &Settings,
@@ -131,7 +134,7 @@ pub fn read(
             recovery.history_state = HistoryState::Damaged;
             recovery
         }
-        // A person decides: the files are whole.
+        // The files are intact, so do not report them as damaged. An administrator has to decide what to do.
         Err(outvoted @ StorageError::Outvoted { .. }) => return Err(outvoted.into()),
         Err(damage) if damage.is_damage() => return Err(OpenError::Alone(damage)),
         other => other?,
@@ -151,15 +154,16 @@ pub fn read(
     })
 }
 
-/// A file that was cut could make a member serve alone, and one that was changed in one digit let it
-/// look for the others for ever.
+/// Fails if the membership file differs from the tree's config of the same version. A truncated file could make a
+/// member run standalone, and a wrong digit could make it search for its peers forever.
 fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenError> {
-    // What the file says, not what became of it: a single line that is left makes a server alone.
+    // Compare the list as read from the file, not `settings.mode`: a file truncated to one line yields standalone mode.
     let (file, Some(tree)) = (&settings.members_found, recovery.config()) else {
         return Ok(());
     };
     let version = file.version;
-    // Lists that people write have version 0, whatever is in them: the tree may have another one of these.
+    // Skip hand-written lists. They all have version 0, so the tree may legitimately hold a different list of that
+    // version.
     if version <= 0 || version != tree.version || file.same_members(&tree) {
         return Ok(());
     }
@@ -189,7 +193,7 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     })
 }
 
-/// Whether there can be somebody who has what is damaged here.
+/// Whether the ensemble has another voter, from which this server could recover damaged data.
 fn can_be_healed(settings: &Settings) -> bool {
     match &settings.mode {
         Mode::Standalone => false,
@@ -201,10 +205,10 @@ fn builder(settings: &Settings) -> RecoveryBuilder {
     RecoveryBuilder::new().keeping(history_limits(settings))
 }
 
-/// Reads the directory again, after the log was cut.
+/// Recovers the state from disk again after the log was truncated.
 ///
 /// # Errors
-/// Damage.
+/// Fails if the data is damaged or cannot be read.
 pub(super) fn recover(
     storage: &mut Storage<StdFs>,
     settings: &Settings,
@@ -214,7 +218,7 @@ pub(super) fn recover(
     Ok(recovered(builder, &found))
 }
 
-/// The same, measured.
+/// Recovers the state from disk at startup, while measuring durations and reporting progress.
 fn recover_into(
     storage: &mut Storage<StdFs>,
     timed: &mut Timed<'_>,

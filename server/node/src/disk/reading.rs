@@ -1,9 +1,9 @@
-//! How far the data directory is read at the start: until it is, there is nothing else to tell.
+//! Progress of loading the data directory at startup, for the probes and the status page.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// The reading of the data directory, for whoever asks meanwhile.
+/// Progress counters of the initial load of the data directory, which other threads can read during the load.
 #[derive(Debug, Default)]
 pub struct Reading {
     nodes: AtomicU64,
@@ -12,30 +12,30 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// So many nodes are there by now, and so many transactions of the log are applied.
+    /// Records the number of znodes loaded and of logged transactions replayed so far.
     pub(super) fn note(&self, nodes: u64, txns: u64) {
         self.nodes.store(nodes, Relaxed);
         self.txns.store(txns, Relaxed);
     }
 
-    /// Everything is read.
+    /// Marks the data directory as completely loaded.
     pub fn end(&self) {
         self.over.store(true, Relaxed);
     }
 
-    /// Whether everything is read.
+    /// Whether the data directory is completely loaded.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.over.load(Relaxed)
     }
 
-    /// Why the server does nothing else; `None`: everything is read.
+    /// Returns a progress message that explains why the server is unavailable, or `None` once loading has finished.
     #[must_use]
     pub fn why_not(&self) -> Option<String> {
         (!self.is_over()).then(|| self.to_string())
     }
 
-    /// Nodes and transactions so far.
+    /// Returns the number of znodes loaded and of transactions replayed so far.
     #[must_use]
     pub fn so_far(&self) -> (u64, u64) {
         (self.nodes.load(Relaxed), self.txns.load(Relaxed))

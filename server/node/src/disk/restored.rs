@@ -1,4 +1,5 @@
-//! A state that was restored beside an empty data directory, at a start: see [`zk_storage::restored`].
+//! Startup handling of a state that was restored from a backup and staged in an empty data directory. See
+//! [`zk_storage::restored`].
 
 use tracing::info;
 use zk_core::{HistoryState, Recovery};
@@ -8,7 +9,8 @@ use zk_wire::Zxid;
 
 use crate::config::{Mode, Settings};
 
-/// Before the data directory is read: what was decided is done. A server alone has nobody to ask, and takes what waits.
+/// Runs before recovery and moves an adopted restored state into place. A standalone server without data adopts a
+/// staged state automatically, because it has no ensemble to coordinate with.
 pub(super) fn settle(settings: &Settings) -> Result<(), StorageError> {
     let dir = &settings.data_dir;
     let is_alone = matches!(settings.mode, Mode::Standalone);
@@ -18,7 +20,8 @@ pub(super) fn settle(settings: &Settings) -> Result<(), StorageError> {
     restored::settle(dir, &settings.data_log_dir)
 }
 
-/// Afterwards: the state that waits. A server with one has no vote; one that has data needs none.
+/// Runs after recovery and returns the zxid of a staged restored state. A server that has data discards the staged
+/// state; any other server keeps it and does not vote.
 pub(super) fn wait(
     settings: &Settings,
     recovery: &mut Recovery,

@@ -1,13 +1,13 @@
-//! Snapshots that leave the machine to others.
+//! Throttles snapshot writing, so that it leaves disk bandwidth and CPU time for the log and for clients.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The longest pause: a disk that stood still for long is not made to wait as long again.
+/// Maximum pause between two items, so that a long disk stall is not followed by an equally long sleep.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Gives its items at half the rate at which they could be had and used: a pause follows each, as long as the work
-/// on it took. So the log gets the disk, and clients the processor, while a snapshot is written.
+/// An iterator adapter with a 50% duty cycle: after each item, it sleeps for as long as producing and consuming the
+/// item took. This leaves the disk to the log and the CPU to clients while a snapshot is written.
 pub(super) struct Throttled<I> {
     items: I,
     since: Option<Instant>,

@@ -1,4 +1,4 @@
-//! How long it takes to read the data directory at the start, and what was in it.
+//! Measures the recovery of the data directory at startup, and reports its progress.
 
 use std::io;
 use std::path::Path;
@@ -16,25 +16,25 @@ use super::Reading;
 use crate::clock::Clock;
 use crate::observability::metrics::Metrics;
 
-/// While the data directory is read, the log says so this often.
+/// Interval between progress messages in the log while the data directory is loading.
 const TELL_EACH: Duration = Duration::from_secs(5);
 
-/// The clock is looked at once for so many nodes and transactions.
+/// Number of snapshot items and transactions between two progress updates, which keeps clock reads rare.
 const LOOK_AFTER: u32 = 10_000;
 
-/// What the start tells the metrics.
+/// Durations and counts of the recovery at startup, for the metrics.
 #[derive(Debug)]
 pub struct Timings {
     snapshot: Duration,
     log: Duration,
     txns: u64,
     all: Duration,
-    /// When the newest snapshot was written; `None`: there is none.
+    /// Modification time of the newest snapshot file; `None` if there is no snapshot.
     snapshot_at: Option<SystemTime>,
 }
 
 impl Timings {
-    /// Shows it.
+    /// Records the recovery timings in the startup metrics.
     pub fn show(&self, metrics: &Metrics) {
         let stages = &metrics.stages;
         stages.startup_snapshot.observe_ms(self.snapshot);
@@ -50,7 +50,7 @@ impl Timings {
     }
 }
 
-/// When the newest snapshot below this data directory was written.
+/// Returns the modification time of the newest snapshot file in the data directory.
 pub(super) fn newest_snapshot_at(data_dir: &Path) -> io::Result<Option<SystemTime>> {
     let mut newest = None;
     for entry in std::fs::read_dir(data_dir.join("version-2"))? {
@@ -66,7 +66,7 @@ pub(super) fn newest_snapshot_at(data_dir: &Path) -> io::Result<Option<SystemTim
     Ok(newest)
 }
 
-/// Builds the state, and measures.
+/// A `RecoverySink` that wraps the `RecoveryBuilder` to measure the recovery and report its progress.
 #[derive(Debug)]
 pub(super) struct Timed<'a> {
     clock: Clock,
@@ -75,7 +75,7 @@ pub(super) struct Timed<'a> {
     snapshot_began: Duration,
     snapshot: Duration,
     txns: u64,
-    /// Items and transactions until the clock is looked at again, and when it was reported how far this is.
+    /// Number of snapshot items and transactions left until the next progress update.
     until_look: u32,
     reported_at: Duration,
 }
@@ -94,7 +94,8 @@ impl<'a> Timed<'a> {
         }
     }
 
-    /// Tells from time to time how far it is: a large directory takes a while.
+    /// Counts one item. Periodically updates the progress counters and logs them, because a large directory loads
+    /// slowly.
     fn goes_on(&mut self) {
         self.until_look -= 1;
         if self.until_look > 0 {
@@ -109,7 +110,7 @@ impl<'a> Timed<'a> {
         }
     }
 
-    /// What was measured since `began`.
+    /// Returns the timings of the recovery that started at `began`.
     pub(super) fn tells(&self, began: Duration, snapshot_at: Option<SystemTime>) -> Timings {
         let all = self.clock.elapsed().saturating_sub(began);
         Timings {

@@ -1,4 +1,4 @@
-//! The storage thread, and beside it one thread for a snapshot under way.
+//! The storage thread's main loop, and the background thread that writes one snapshot at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,14 +22,15 @@ use crate::context::ServerContext;
 use crate::driver::SharedCore;
 use crate::lifecycle::shutdown::{exit_code, fatal};
 
-/// After a batch of so many operations at most, and with none waiting, this thread runs the turn that acknowledges them.
+/// Largest batch for which the storage thread itself runs the core's turn that sends the acknowledgements, instead of
+/// waking the driver. It does so only if no further operations are queued.
 const ANSWERED_HERE_MAX: u64 = 16;
 
-/// Starts the thread; it ends when the queue is closed and empty. An error of the disk ends the
-/// process: what cannot be made durable must not be acknowledged by going on.
+/// Starts the storage thread, which exits when the queue is closed and empty. A disk error terminates the process,
+/// because continuing could acknowledge writes that are not durable.
 ///
 /// # Errors
-/// No thread to be had.
+/// Fails if the thread cannot be spawned.
 pub fn spawn(
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
@@ -50,7 +51,7 @@ pub fn spawn(
     std::thread::Builder::new()
         .name("quorate-storage".into())
         .spawn(move || {
-            // A turn of the core may start tasks.
+            // Enter the tokio runtime, because this thread sometimes runs a turn of the core, which may spawn tasks.
             let _runtime = runtime.enter();
             while let Some(ops) = worker.queue.take() {
                 if let Err(e) = worker.batch(ops) {
@@ -60,7 +61,7 @@ pub fn spawn(
         })
 }
 
-/// A snapshot is durable.
+/// Sets the last-snapshot timestamp metric to now. Called when a snapshot has become durable.
 fn note_snapshot(context: &ServerContext) {
     let now_s = context.clock.wall_ms() / 1000;
     context.metrics.snapshot_at.set(now_s.unsigned_abs());
@@ -97,7 +98,7 @@ impl Worker {
         let metrics = &self.context.metrics;
         let count = ops.len() as u64;
         metrics.batch_size.observe(count);
-        // All that waits is taken at once.
+        // A batch drains the whole queue, so the batch size is also the queue length.
         metrics.stages.log_queue.observe(count);
         let mut done = None;
         for job in ops {
@@ -112,7 +113,7 @@ impl Worker {
                 DiskOp::Append { zxid, raw } => {
                     self.append(zxid, &raw, since)?;
                 }
-                // An epoch may be written only when what came before it is durable.
+                // Flush first: an epoch may be written only after all earlier transactions are durable.
                 DiskOp::AcceptedEpoch(epoch) => {
                     self.flush()?;
                     self.storage.write_accepted_epoch(epoch)?;
@@ -164,7 +165,8 @@ impl Worker {
         }
     }
 
-    /// A batch of `count` operations is durable.
+    /// Reports that a batch of `count` operations is durable. After a small batch, this thread runs the core's turn
+    /// itself if it can; otherwise it wakes the driver.
     fn acknowledge(&self, through: DiskSeq, count: u64) {
         self.queue.leave(DiskReport::Done(through));
         let has_time = count <= ANSWERED_HERE_MAX && self.queue.is_empty();
@@ -173,7 +175,7 @@ impl Worker {
         }
     }
 
-    /// Writes a transaction that waits since then.
+    /// Appends a transaction to the log without an fsync, and records its queueing time and write time.
     fn append(&mut self, zxid: Zxid, raw: &[u8], since: Duration) -> Result<(), StorageError> {
         let processors = &self.context.metrics.processors;
         let began = self.context.clock.elapsed();
@@ -185,8 +187,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Members that cannot be written down are learned anew from the log and from the others, so that
-    /// a directory that is read-only is no reason to stop.
+    /// Writes the membership files. A failure is only logged, because the server can relearn the members from the log
+    /// and its peers, so a read-only config directory need not stop it.
     fn write_configs(&mut self, configs: &Configs) {
         if let Some(files) = &mut self.config_files
             && let Err(e) = files.write(configs)
@@ -215,7 +217,7 @@ impl Worker {
         Ok(())
     }
 
-    /// With data from a leader, nobody needs a restored state any more.
+    /// Deletes a staged restored state, which is obsolete once this server has data from a leader.
     fn forget_restored(&self) -> Result<(), StorageError> {
         if self.context.set_restored(None).is_some() {
             info!("this server has data of the ensemble: removing the restored state");
@@ -248,7 +250,8 @@ impl Worker {
         }
     }
 
-    /// The last transaction that a learner has of the log, and what follows.
+    /// Reads the log for a learner whose last zxid is `after`. Returns the last zxid in common and the transactions
+    /// that follow it.
     fn log_after(&mut self, after: Zxid) -> Result<Option<(Zxid, Vec<Entry>)>, StorageError> {
         let found = self.storage.log_after(after)?;
         Ok(found.map(|(common, behind)| {
@@ -257,7 +260,8 @@ impl Worker {
         }))
     }
 
-    /// Writes a snapshot on a thread of its own; one at a time, as the next one is only better.
+    /// Rolls the log and writes a snapshot on a background thread. The snapshot is skipped if another is in progress,
+    /// because a later snapshot will supersede it anyway.
     fn save(
         &mut self,
         state: &Database,
@@ -266,9 +270,10 @@ impl Worker {
         self.unflushed = false;
         self.storage.roll()?;
         let zxid = state.last_applied();
-        // The client may have gone.
+        // Ignore a failed send: the requester may have disconnected.
         let answer = move |saved| reply.map(|reply| reply.send(saved).is_ok());
-        // First, because a new job would wait until the previous one has purged.
+        // Check this before creating the job, because `snapshot_job` would block while the previous job purges old
+        // files.
         if self.saving.swap(true, Ordering::AcqRel) {
             info!("snapshot {zxid} skipped: the previous snapshot is still being written");
             answer(Saved::Skipped);

@@ -1,8 +1,9 @@
-//! Heartbeats during a long turn, so that other servers can tell a busy server from a dead one.
+//! Sends heartbeats during a long turn of the core, so that other servers can distinguish a busy server from a dead
+//! one.
 //!
-//! Turns have a work budget, but one transaction can be long: a session may have millions of ephemerals. A thread of its
-//! own then repeats the last heartbeat of each link. It does so only while the process uses the processor, and for at most
-//! `syncLimit`, so a turn that is blocked or never ends still loses the leadership.
+//! Turns have a work budget, but a single transaction can take long: closing a session may delete millions of
+//! ephemerals. A dedicated thread then repeats the last heartbeat of each link. It does so only while the process uses
+//! CPU time, and for at most `syncLimit`, so a leader whose turn is blocked or never ends still loses the leadership.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -15,18 +16,18 @@ use zk_core::LinkId;
 
 use crate::net::outbox::Outbox;
 
-/// The longest pause between two looks at the turn.
+/// Maximum interval at which the keepalive thread checks for a long-running turn.
 const INTERVAL_MAX: Duration = Duration::from_millis(100);
 
-/// The process is busy if it has used at least this fraction of a processor.
+/// The process counts as busy if it used at least `1 / BUSY_DIVISOR` of one CPU since the last check.
 const BUSY_DIVISOR: u32 = 10;
 
-/// What the core's thread shares with the keepalive thread.
+/// State shared between the thread that runs the core's turn and the keepalive thread.
 #[derive(Debug, Default)]
 pub struct Keepalive {
-    /// Incremented when a turn begins and when it ends, so it is odd during one.
+    /// Incremented at the start and at the end of each turn of the core, so the value is odd during a turn.
     turns: AtomicU64,
-    /// The last heartbeat of each link.
+    /// The send queue and the last encoded heartbeat of each peer link.
     links: Mutex<HashMap<LinkId, (Weak<Outbox>, Bytes)>>,
 }
 
@@ -35,10 +36,10 @@ fn cpu_time() -> Duration {
 }
 
 impl Keepalive {
-    /// Starts the thread, which ends when `self` is dropped.
+    /// Starts the keepalive thread, which exits when `self` is dropped. It covers turns of up to `turn_max`.
     ///
     /// # Errors
-    /// The thread cannot be started.
+    /// Fails if the thread cannot be spawned.
     pub fn spawn(
         self: &Arc<Self>,
         heartbeat_timeout: Duration,
@@ -71,13 +72,13 @@ impl Keepalive {
         thread.spawn(watch).map(drop)
     }
 
-    /// A turn begins or ends.
+    /// Marks the start or the end of a turn of the core.
     pub(super) fn mark_turn(&self) {
-        // Only the holder of the core's lock writes.
+        // A separate load and store suffice, because only the holder of the core's lock writes this counter.
         self.turns.store(self.turns.load(Relaxed) + 1, Relaxed);
     }
 
-    /// Remembers the heartbeat that the core has sent on a link.
+    /// Stores the heartbeat that the core just sent on a link, so that the keepalive thread can repeat it.
     pub(super) fn sent(&self, link: LinkId, outbox: &Arc<Outbox>, heartbeat: Bytes) {
         let mut links = self.links();
         if links
@@ -94,7 +95,7 @@ impl Keepalive {
 
     fn repeat_heartbeats(&self) {
         for (outbox, heartbeat) in self.links().values() {
-            // The core closes a link whose queue is full.
+            // Ignore a full send queue here: the link is closed when the core's next packet does not fit.
             if let Some(outbox) = outbox.upgrade()
                 && outbox.push(heartbeat.clone()).is_ok()
             {

@@ -1,25 +1,25 @@
-//! Questions to the core that its published picture does not answer.
+//! A request channel to the core, for admin inputs and for data that the published status lacks.
 //!
-//! They are rare and come from operators; the driver answers them in a turn, so each
-//! must be quick: read, copy, no more.
+//! Queries are rare and mostly administrative. The driver runs them under the core's lock, so a query must only read
+//! and copy data, and finish quickly.
 
 use tokio::sync::{mpsc, oneshot};
 use zk_core::{Input, Peer};
 
 use crate::disk::Saved;
 
-/// Questions that may wait; whoever asks more waits too.
+/// Capacity of the query channel. Senders wait while it is full.
 pub const QUERIES_MAX: usize = 16;
 
-/// What an operator wants of the core.
+/// A request that the driver executes on the core during a turn.
 pub enum Query {
-    /// A question with its way back.
+    /// Runs a read-only closure on the core. The closure sends its own reply.
     Ask(Box<dyn FnOnce(&Peer) + Send>),
-    /// Something to be done.
+    /// Passes an input to the core.
     Do(Input),
-    /// The status is to be published; the answer says that it is.
+    /// Publishes the core's status now, and replies once it is published.
     Publish(oneshot::Sender<()>),
-    /// A snapshot is to be written into the data directory.
+    /// Saves a snapshot in the data directory, and replies with the outcome.
     Save(oneshot::Sender<Saved>),
 }
 
@@ -29,52 +29,53 @@ impl std::fmt::Debug for Query {
     }
 }
 
-/// Where questions are asked.
+/// The sending half of the query channel to the core.
 #[derive(Debug, Clone)]
 pub struct Queries(mpsc::Sender<Query>);
 
 impl Queries {
-    /// A way to ask, and where the driver hears.
+    /// Creates the query channel. The receiver goes to the driver.
     #[must_use]
     pub fn channel() -> (Self, mpsc::Receiver<Query>) {
         let (sender, receiver) = mpsc::channel(QUERIES_MAX);
         (Self(sender), receiver)
     }
 
-    /// Asks; `None` when the server is going down.
+    /// Runs a read-only closure on the core and returns its result, or `None` if the server is shutting down.
     pub async fn ask<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Peer) -> T + Send + 'static,
     ) -> Option<T> {
         let (reply, answer) = oneshot::channel();
         let query = Query::Ask(Box::new(move |peer| {
-            // Whoever asked may have gone.
+            // Ignore a failed send: the caller may have been cancelled.
             drop(reply.send(question(peer)));
         }));
         self.0.send(query).await.ok()?;
         answer.await.ok()
     }
 
-    /// Has the status published; false when the server is going down.
+    /// Makes the driver publish the core's status, and waits for that. Returns false if the server is shutting down.
     pub async fn publish(&self) -> bool {
         let (reply, done) = oneshot::channel();
         self.0.send(Query::Publish(reply)).await.is_ok() && done.await.is_ok()
     }
 
-    /// Has a snapshot written, and waits for it; `None` when the server does not serve.
+    /// Saves a snapshot and waits for the outcome. Returns `None` if the server is not serving clients or is shutting
+    /// down.
     pub async fn save(&self) -> Option<Saved> {
         let (reply, saved) = oneshot::channel();
         self.0.send(Query::Save(reply)).await.ok()?;
         saved.await.ok()
     }
 
-    /// Like [`Queries::tell`], for a thread that may block.
+    /// The blocking variant of [`QuerySender::send_input`], for threads outside the async runtime.
     #[must_use]
     pub fn tell_blocking(&self, input: Input) -> bool {
         self.0.blocking_send(Query::Do(input)).is_ok()
     }
 
-    /// Has something done; false when the server is going down.
+    /// Queues an input for the core without waiting for its effect. Returns false if the server is shutting down.
     pub async fn tell(&self, input: Input) -> bool {
         self.0.send(Query::Do(input)).await.is_ok()
     }

@@ -1,6 +1,7 @@
-//! Carries out what the core wants done.
+//! Executes the core's outputs by routing them to client connections, peer links and the disk queue.
 //!
-//! Nothing in here waits: a queue that is full closes its connection, and the core is informed.
+//! Nothing in this module blocks. If a connection's send queue is full, the router closes the connection and notifies
+//! the core.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
@@ -42,36 +43,38 @@ use crate::observability::traces::{Answered, Writes};
 
 static LINKS: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("links between servers closed"));
 
-/// xid of watch events, the only frames that answer no request.
+/// The xid of watch notifications, the only frames that are not a reply to a request.
 const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
 
-/// The ports between servers, and what else moves with the members; a standalone server has none.
+/// The server-to-server ports of an ensemble member, and the bind addresses that follow the membership. A standalone
+/// server has none.
 #[derive(Debug)]
 pub struct PeerPorts {
-    /// Own id.
+    /// The id of this server.
     pub sid: Sid,
-    /// The members.
+    /// The committed and proposed configs, from which peer addresses are taken.
     pub configs: Configs,
-    /// `quorumListenOnAllIPs`.
+    /// Whether the peer ports bind to all interfaces (`quorumListenOnAllIPs`).
     pub listen_all: bool,
-    /// Where the election port listens.
+    /// The addresses of the election listener, which rebinds when they change.
     pub election_bind: watch::Sender<Option<Vec<BindAddress>>>,
-    /// Where the client port listens.
+    /// The address of the client listener, which rebinds when it changes.
     pub client_bind: watch::Sender<Option<BindAddress>>,
-    /// `clientPortAddress`.
+    /// The value of `clientPortAddress`. The client port binds to this host if the `server.N` line has a wildcard
+    /// address.
     pub client_kept_to: Option<String>,
-    /// Votes.
+    /// The election port, which sends and receives votes.
     pub election: Arc<ElectionPort>,
-    /// As leader.
+    /// The quorum port, on which this server accepts learners while it leads.
     pub leader: LeaderSide,
-    /// As follower of whom observers follow; with the port.
+    /// The `observerMasterPort` and its listener, on which this server accepts observers while it follows.
     pub master: Option<(u16, LeaderSide)>,
-    /// As learner.
+    /// The dialer with which this server connects to a leader or an observer master.
     pub learner: LearnerSide,
 }
 
 impl PeerPorts {
-    /// The members are these from here on.
+    /// Applies a new membership: updates the peers' election addresses and this server's bind addresses.
     fn reconfigure(&mut self, configs: Configs) {
         let (sid, committed) = (self.sid, &configs.committed);
         self.election
@@ -98,7 +101,7 @@ impl PeerPorts {
     }
 }
 
-/// Tells a listener where to be; one that has no place any more stays where it is.
+/// Sends a listener its new bind address if that has changed. With `None`, the listener keeps its current address.
 fn move_to<At: PartialEq>(listener: &watch::Sender<Option<At>>, to: Option<At>) {
     listener.send_if_modified(|at| {
         let moves = to.is_some() && *at != to;
@@ -109,7 +112,7 @@ fn move_to<At: PartialEq>(listener: &watch::Sender<Option<At>>, to: Option<At>) 
     });
 }
 
-/// Connections by their numbers, and where everything else goes.
+/// Routes the core's outputs to client connections and peer links by their ids, and to the disk queue.
 #[derive(Debug)]
 pub struct Router {
     context: Arc<ServerContext>,
@@ -118,25 +121,27 @@ pub struct Router {
     clients: HashMap<ConnId, Arc<Client>>,
     links: HashMap<LinkId, Arc<Outbox>>,
     touched: Touched,
-    /// Where packets are encoded.
+    /// A reusable buffer for encoding quorum packets.
     packet: Vec<u8>,
-    /// The last long proposal and its encoding, which the queues of all links share.
+    /// The most recent large proposal and its encoding, which the send queues of all links share instead of copying.
     long_packet: Option<(Packet, Bytes)>,
     pub(super) keepalive: Arc<Keepalive>,
-    /// The last reading of the clock. It is read twice per step: more would be a tenth of the time under the lock.
+    /// The cached clock reading. It is refreshed only twice per input: more reads would cost a tenth of the time spent
+    /// under the core's lock.
     pub(super) time: Reading,
-    /// What is measured on the way.
+    /// Per-request timing state for the latency metrics of each processing stage.
     pub(crate) flow: Flow,
-    /// Where requests are traced.
+    /// Timestamps of in-flight writes for request traces; `None` if tracing is off.
     writes: Option<Writes>,
-    /// The last transaction that was applied here, for replies without a zxid.
+    /// The zxid last applied on this server, used in the connection statistics for replies that carry no zxid.
     zxid_applied: i64,
-    /// What the core must hear about, because carrying it out failed.
+    /// Inputs for the core that report outputs that failed, such as a connection closed because its send queue was
+    /// full.
     feedback: VecDeque<Input>,
 }
 
 impl Router {
-    /// Starts without connections.
+    /// Creates a router without any connections. `peers` is `None` for a standalone server.
     #[must_use]
     pub fn new(
         context: Arc<ServerContext>,
@@ -164,25 +169,25 @@ impl Router {
         }
     }
 
-    /// Renews [`Router::time`], and returns the time since the start.
+    /// Refreshes the cached clock reading, and returns the time since the process started.
     pub(super) fn read_clock(&mut self) -> Duration {
         self.time = self.context.clock.read_after(self.time);
         self.time.elapsed
     }
 
-    /// Enters a client.
+    /// Registers a new client connection.
     pub fn client_opened(&mut self, conn: ConnId, client: Arc<Client>) {
         self.flow.opened(conn, self.time);
         self.clients.insert(conn, client);
     }
 
-    /// Whether the core still knows this client.
+    /// Whether the client connection is still registered, that is, neither side has closed it.
     #[must_use]
     pub fn has_client(&self, conn: ConnId) -> bool {
         self.clients.contains_key(&conn)
     }
 
-    /// Removes a client; false when the core closed it before.
+    /// Unregisters a client connection. Returns false if the server had already closed it.
     pub fn client_closed(&mut self, conn: ConnId) -> bool {
         let due = self.flow.closed(conn);
         if self.context.settings.limits.requests.stale_by_connection {
@@ -191,12 +196,12 @@ impl Router {
         self.clients.remove(&conn).is_some()
     }
 
-    /// Enters an accepted link.
+    /// Registers a link that a learner has opened to this server.
     pub fn link_opened(&mut self, link: LinkId, outbox: Arc<Outbox>) {
         self.links.insert(link, outbox);
     }
 
-    /// The disk has done everything up to `through`.
+    /// Updates metrics and traces after all disk operations up to `through` have become durable.
     pub fn note_durable(&mut self, through: DiskSeq) {
         self.flow.durable(&self.context.metrics, through, self.time);
         if let Some(writes) = &mut self.writes {
@@ -204,35 +209,35 @@ impl Router {
         }
     }
 
-    /// Something comes from another server.
+    /// Updates the metrics for an input from another server.
     pub fn note_peer(&self, input: &Input) {
         self.flow.peer_input(&self.context.metrics, input);
     }
 
-    /// Whether the core still knows this link.
+    /// Whether the peer link is still registered, that is, neither side has closed it.
     #[must_use]
     pub fn has_link(&self, link: LinkId) -> bool {
         self.links.contains_key(&link)
     }
 
-    /// Removes a link; false when the core closed it before.
+    /// Unregisters a peer link. Returns false if this server had already closed it.
     pub fn link_closed(&mut self, link: LinkId) -> bool {
         self.links.remove(&link).is_some()
     }
 
-    /// Carries out all of `outputs`, in their order.
+    /// Executes all of the core's `outputs` in order, and leaves the list empty.
     pub fn carry_out(&mut self, outputs: &mut Outputs) {
         for output in outputs.drain(..) {
             self.one(output);
         }
     }
 
-    /// What the core must hear, because an output could not be carried out.
+    /// Pops the next input that notifies the core of a failed output.
     pub(super) fn next_feedback(&mut self) -> Option<Input> {
         self.feedback.pop_front()
     }
 
-    /// Returns what got something in this turn.
+    /// Ends a turn, and returns the queues that received data, which the caller must flush after unlocking the core.
     pub(super) fn end_turn(&mut self) -> Touched {
         self.flow.turn(&self.context.metrics, self.time);
         if let Some(writes) = &mut self.writes {
@@ -318,7 +323,8 @@ impl Router {
 
     fn reconfigure(&mut self, configs: Configs) {
         let settings = &self.context.settings;
-        // It lost its disk around the end of a migration. It is a member, which it learns at its next start.
+        // A server that has no vote although its migration is complete lost its disk near the end of the migration. It
+        // is now a regular member, but recognizes that only at startup, so restart.
         let migration = settings.migration.as_ref();
         if migration.is_some_and(|m| !m.votes && m.is_over(&configs.committed)) {
             self.context.restart.notify_one();
@@ -330,7 +336,7 @@ impl Router {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are only noted")]
     fn event(&mut self, event: &PeerEvent) {
-        // The most frequent ones: with each request.
+        // Fast path for the namespace metrics events, which occur with every request.
         if self.context.metrics.namespace_event(event) {
             return;
         }
@@ -424,7 +430,8 @@ impl Router {
         if addresses.is_empty() {
             addresses = members::quorum_addresses(&peers.configs, leader);
         } else {
-            // Observers spread over the followers, and come to another one after a failure.
+            // Start at a random observer master, to spread observers over the followers and to try another after a
+            // failure.
             let [first, ..] = nonce::fresh();
             let first = usize::from(first) % addresses.len();
             addresses.rotate_left(first);
@@ -528,22 +535,22 @@ impl Router {
     }
 }
 
-/// Whether a packet has a transaction that is too long to be copied for each link.
+/// Whether a packet carries a transaction so large that all links should share one encoding instead of copying it.
 fn is_long(packet: &Packet) -> bool {
     const SHARED_MIN_BYTES: usize = 16 * 1024;
     matches!(packet, Packet::Proposal { txn, .. } | Packet::Inform { txn, .. } if txn.len() >= SHARED_MIN_BYTES)
 }
 
-/// Whether an operation goes through the log.
+/// Whether an operation is written to the transaction log.
 fn is_logged(operation: OpCode) -> bool {
     operation.is_write() || matches!(operation, OpCode::CreateSession | OpCode::CloseSession)
 }
 
-/// Drops what may be large on a thread of its own.
+/// Drops a potentially large value on a separate thread, so that freeing it does not delay the core.
 fn discard(old: Discarded) {
     let thread = std::thread::Builder::new().name("quorate-discard".into());
     if let Err(e) = thread.spawn(move || drop(old)) {
-        // It is dropped by now, and that took longer.
+        // The failed spawn has already dropped the value on this thread, which only costs time.
         debug!("no thread to give memory back: {e}");
     }
 }

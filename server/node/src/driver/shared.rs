@@ -11,22 +11,22 @@ use zk_core::{Mono, Peer};
 
 use super::turn::Core;
 
-/// The core, from the start of the driver to its end.
+/// The reader-writer lock around the core. It holds `None` before the driver starts and after it stops.
 #[derive(Debug, Default)]
 pub struct SharedCore(ShardedLock<Option<Core>>);
 
-/// When the driver has to run its next turn.
+/// The result of a turn that determines when the driver runs the next turn.
 #[derive(Debug, Default)]
 pub(super) struct NextTurn {
-    /// At once.
+    /// Whether the core has deferred work, so that the next turn must run immediately.
     pub(super) has_work: bool,
-    /// When its timer has to end; `None`: it stays as it is.
+    /// The new deadline for the driver's timer; `None` leaves the timer unchanged.
     pub(super) alarm: Option<Mono>,
 }
 
 impl SharedCore {
     fn lock(&self) -> ShardedLockWriteGuard<'_, Option<Core>> {
-        // A panic ends the process.
+        // Lock poisoning can be ignored, because a panic terminates the process.
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -38,7 +38,7 @@ impl SharedCore {
         self.lock().take()
     }
 
-    /// Runs a turn of the driver.
+    /// Runs one turn of the core under the write lock, then flushes the disk queue and the sockets after unlocking.
     pub(super) fn turn(&self, inputs: impl FnOnce(&mut Core)) -> NextTurn {
         let mut locked = self.lock();
         let Some(core) = locked.as_mut() else {
@@ -54,13 +54,13 @@ impl SharedCore {
         next
     }
 
-    /// Handles the reports of the disk on the calling thread, which saves waking another one. False: the driver has to
-    /// be woken.
+    /// Handles the disk's reports on the calling thread, which avoids a thread wakeup. Returns false if the driver must
+    /// still be woken: the core is locked or has more work, or its timer must be reset.
     pub(crate) fn handle_disk_reports(&self) -> bool {
         let Ok(mut locked) = self.0.try_write() else {
             return false;
         };
-        // Expensive work would keep this thread from the disk.
+        // Leave the turn to the driver if the core has deferred work, which would keep the storage thread from writing.
         let Some(core) = locked.as_mut().filter(|core| !core.peer().has_work()) else {
             return false;
         };
@@ -71,7 +71,7 @@ impl SharedCore {
         is_in_time
     }
 
-    /// Looks at the core without waiting; `None` during a turn.
+    /// Runs `read` on the core under the shared lock. Returns `None` instead of blocking if a turn is in progress.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Peer) -> Option<T>) -> Option<T> {
         read(self.0.try_read().ok()?.as_ref()?.peer())
     }

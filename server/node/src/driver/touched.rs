@@ -1,5 +1,5 @@
-//! The disk and the connections that got something in a turn. Telling them takes system calls, so it waits until the
-//! core is unlocked.
+//! Collects the disk queue and the connections that received data during a turn. Flushing them takes system calls, so
+//! it is deferred until the core is unlocked.
 
 use std::sync::Arc;
 
@@ -7,10 +7,11 @@ use crate::disk::DiskQueue;
 use crate::net::client_port::Client;
 use crate::net::outbox::Outbox;
 
-/// Sockets that the thread of a turn writes to itself. The tasks of the others do it, on all threads.
+/// Maximum number of sockets that the turn's thread writes to directly. The remaining sockets are written by their own
+/// tasks, in parallel on all threads.
 const WRITTEN_HERE_MAX: usize = 4;
 
-/// Their queues, each once.
+/// The queues that received data during a turn and must be flushed, without duplicates.
 #[derive(Debug, Default)]
 #[must_use]
 pub(super) struct Touched {
@@ -20,7 +21,8 @@ pub(super) struct Touched {
 }
 
 impl Touched {
-    /// Sends what is queued. The disk comes first, because it takes longest; then the links, which a commit waits for.
+    /// Flushes the queues in order of urgency: first the disk, which is slowest, then the peer links, on which commits
+    /// depend, and then the clients.
     pub(super) fn flush(self) {
         if let Some(disk) = self.disk {
             disk.flush();

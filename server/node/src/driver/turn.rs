@@ -1,4 +1,5 @@
-//! A turn of the core: its inputs, what they lead to, and the status that is published afterwards.
+//! One turn of the core: handles a batch of inputs, dispatches the resulting outputs, and publishes the status when
+//! due.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,19 +19,19 @@ use crate::net::messages::PeerMessage;
 use crate::net::nonce;
 use crate::observability::metrics::Times;
 
-/// The picture of the member is renewed this often while there is work and nobody asks for it, ms.
+/// Interval at which the core's status is published while the core is handling inputs.
 const PUBLISH_BUSY_MS: u64 = 20;
 
-/// And this often at least, ms: its age tells `/livez` that the loop turns.
+/// Interval at which the status is published while idle. `/livez` uses the age of the status to detect a stuck driver.
 const PUBLISH_IDLE_MS: u64 = 1000;
 
-/// A turn takes no further message from a source after this time.
+/// Time budget of each message source (peers, clients) in one turn. Remaining messages wait for the next turn.
 const SOURCE_BUDGET: Duration = Duration::from_millis(5);
 
-/// Room for outputs that is kept between inputs.
+/// Capacity to which the output buffer shrinks after each input.
 const OUTPUTS_KEPT: usize = 4096;
 
-/// The core, and what only the thread of a turn may touch.
+/// The core's state machine and the driver state that is protected by the same lock.
 #[derive(Debug)]
 pub(super) struct Core {
     peer: Peer,
@@ -41,12 +42,12 @@ pub(super) struct Core {
     role: (ServerState, Mono),
     served_at_ms: Option<u64>,
     published_at: Mono,
-    /// When the quotas were added up last.
+    /// The last time that the quota metrics were recomputed.
     quotas_at: Mono,
     stale: bool,
-    /// Whether the log has reported the present stall of the disk.
+    /// Whether the current disk stall has already been logged.
     is_stall_logged: bool,
-    /// When the timer of the driver ends.
+    /// The deadline to which the driver's timer is currently set.
     alarm: Mono,
 }
 
@@ -103,7 +104,7 @@ impl Core {
         self.within_budget(messages, Self::client_message);
     }
 
-    /// Handles messages until their time is up, and leaves the rest.
+    /// Handles messages until `SOURCE_BUDGET` is used up, and leaves the rest in the queue.
     fn within_budget<T>(&mut self, messages: &mut VecDeque<T>, handle: fn(&mut Self, T)) {
         let until = self.router.time.elapsed + SOURCE_BUDGET;
         while self.router.time.elapsed < until
@@ -117,20 +118,20 @@ impl Core {
         match query {
             Query::Ask(question) => question(&self.peer),
             Query::Do(input) => self.handle(input),
-            // Without a leader, the state may have transactions that are not committed.
+            // Save only while serving: without a leader, the state may contain uncommitted transactions.
             Query::Save(reply) if self.peer.status().serving => {
                 self.disk.save(self.peer.database().clone(), reply);
             }
             Query::Save(_) => {}
             Query::Publish(reply) => {
                 self.publish(self.context.clock.now().mono);
-                // Whoever asked may have gone.
+                // Ignore a failed send: the caller may have timed out.
                 reply.send(()).unwrap_or_default();
             }
         }
     }
 
-    /// Handles `inputs`, and the time if that is due. Returns the sockets that have to be written to.
+    /// Runs one turn: handles `inputs`, then a tick if the core's deadline has passed. Returns the queues to flush.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
         self.router.keepalive.mark_turn();
         self.router.time = self.context.clock.read();
@@ -154,8 +155,8 @@ impl Core {
         self.router.end_turn()
     }
 
-    /// When the timer of the driver has to end; `None`: it may stay. It is rarely set: an early end costs one empty
-    /// turn.
+    /// Returns a new deadline for the driver's timer, or `None` to leave it unchanged. The timer is reset only if it
+    /// has expired or would fire too late, because firing early costs just one empty turn.
     pub(super) fn set_alarm(&mut self) -> Option<Mono> {
         let is_over = self.alarm.as_ms() <= self.context.clock.elapsed_ms();
         (is_over || !self.alarm_is_in_time()).then(|| {
@@ -176,7 +177,8 @@ impl Core {
     }
 
     fn handle(&mut self, input: Input) {
-        // The clock was read after the input arrived: at the start of the turn, or for a report of the disk.
+        // The cached clock reading is recent enough: it was taken after the input arrived, at the start of the turn or
+        // when the disk report was popped.
         let began = self.router.time;
         self.peer.handle(began.now, input, &mut self.out);
         let decided = self.router.read_clock();
@@ -211,7 +213,7 @@ impl Core {
                 self.router.link_opened(link, outbox);
                 self.handle(Input::LearnerConnected { link });
             }
-            // The link may have closed meanwhile.
+            // Ignore a failed send: the link's task may have ended.
             PeerMessage::Checkpoint(reached) => reached.send(()).unwrap_or_default(),
             PeerMessage::Input(input) => {
                 let wanted = match &input {
@@ -288,7 +290,7 @@ impl Core {
         self.published_at.plus(pause_ms)
     }
 
-    /// Logs when a stall of the disk begins and ends. The storage thread cannot, because it is the one that waits.
+    /// Logs the start and the end of a disk stall. The storage thread cannot log this itself, because it is blocked.
     fn log_stall(&mut self, status: &Status) {
         let stall = self.context.disk_stall(status);
         match (

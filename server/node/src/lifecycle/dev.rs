@@ -1,6 +1,6 @@
-//! `quorate dev`: one server or an ensemble on this machine, from one line.
+//! `quorate dev`: runs a standalone server or an ensemble on this machine with one command.
 //!
-//! Each server is a process of its own, as in production, so that killing one shows what happens.
+//! Each server is a separate process, as in production.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -10,24 +10,24 @@ use tracing::debug;
 
 use crate::lifecycle::shutdown;
 
-/// Between looks whether a server has ended by itself.
+/// Interval between checks for a server process that has exited.
 const WATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
 
-/// The development ensemble did not run.
+/// An error that prevents the development ensemble from starting, or stops it.
 #[derive(Debug, Error)]
 pub enum DevError {
-    /// A file or process.
+    /// A file or process operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// Which, and what was tried.
+        /// The path or the operation that failed.
         what: String,
-        /// As the system says it.
+        /// The underlying OS error.
         source: std::io::Error,
     },
-    /// The ports do not fit.
+    /// The base port is so high that a port derived from it would exceed 65535.
     #[error("--port {0} is too high: the other ports of the servers are above it")]
     Ports(u16),
-    /// A server stopped by itself.
+    /// The server with this id exited unexpectedly.
     #[error("server {0} stopped ({1}); see its last log lines above")]
     Ended(u16, std::process::ExitStatus),
 }
@@ -37,10 +37,10 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> DevError {
     move |source| DevError::Io { what, source }
 }
 
-/// Starts `servers` servers and runs until SIGINT or SIGTERM.
+/// Starts `servers` server processes and runs until SIGINT or SIGTERM.
 ///
 /// # Errors
-/// They do not start, or one ends by itself.
+/// Fails if the servers cannot be started, or if any of them exits.
 pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
     let configs = write_configs(servers, dir, port)?;
     let binary = std::env::current_exe().map_err(io("the path of this program"))?;
@@ -95,11 +95,10 @@ fn stop(children: Vec<Child>) {
     }
 }
 
-/// From the client port to the admin port of the first server: 8080 for 2181, where `quorate status`
-/// looks by itself.
+/// Offset from a server's client port to its admin port. Port 2181 maps to 8080, the default of `quorate status`.
 const ADMIN_OFFSET: u16 = 5899;
 
-/// Writes a `zoo.cfg` and a data directory with `myid` for each server; what is there stays.
+/// Writes a `zoo.cfg` and creates a data directory for each server, with `myid` in an ensemble. Existing data is kept.
 fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, DevError> {
     let at = |offset: u16| port.checked_add(offset).ok_or(DevError::Ports(port));
     let mut members = String::new();
@@ -109,7 +108,7 @@ fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, De
             members.push_str(&format!("server.{n}=127.0.0.1:{quorum}:{election}\n"));
         }
     }
-    // The servers may be started again from anywhere.
+    // Use absolute paths, so that a server can be restarted by hand from any working directory.
     let dir = std::path::absolute(dir).map_err(io(format!("{}", dir.display())))?;
     let mut configs = Vec::new();
     for n in 1..=servers {

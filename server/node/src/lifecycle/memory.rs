@@ -1,62 +1,65 @@
-//! The memory that this process may use, and how much of it clients may.
+//! Detects the memory limit of this process and divides it into budgets.
 //!
-//! The tree with its snapshot needs most, and grows by what people want to keep. What only waits, and what
-//! clients could pile up against each other, gets small parts: an eighth each for replies that are not read,
-//! for requests on their way in, and for watches, and less for sessions and the committed log. With all of them used
-//! up, more than half is left.
+//! The tree and its snapshot need the most memory, and their size is up to the users. Memory that clients can make the
+//! server hold gets small budgets: an eighth each for unread replies, incoming requests and watches, and less for
+//! sessions and the committed log. Together, these budgets take less than half of the memory. The disk backlog and the
+//! send queues to other servers have separate limits.
 
 use std::path::Path;
 use std::sync::LazyLock;
 
 use crate::config::MemoryLimits;
 
-/// Most bytes of the committed log in memory. A learner that is further behind is synchronized from the disk.
+/// Maximum size of the in-memory committed log, in bytes. A learner that is further behind is synchronized from disk.
 const HISTORY_MAX: u64 = 8 << 20;
 
-/// Most bytes that wait for one other server: some seconds of a full network. A learner that is further behind is faster
-/// with a new synchronization.
+/// Maximum bytes queued for one peer: a few seconds at full network speed. A learner that is further behind catches up
+/// faster by synchronizing again.
 const LINK_MAX: u64 = 256 << 20;
 
-/// Most bytes that wait for the disk.
+/// Maximum bytes of transactions queued for the disk.
 const DISK_BACKLOG_MAX: u64 = 256 << 20;
 
-/// The memory that is assumed where the system does not tell, bytes.
+/// The memory limit in bytes to assume if neither `/proc` nor a cgroup reports one.
 const UNTOLD: u64 = 1 << 30;
 
-/// What this process may use, bytes.
+/// The memory limit of this process in bytes, detected on first use.
 static MEMORY: LazyLock<u64> = LazyLock::new(|| {
     of_this_process(Path::new("/proc"), Path::new("/sys/fs/cgroup")).unwrap_or(UNTOLD)
 });
 
-/// Memory for each session that there may be, bytes: one takes some hundred, and its connection much more.
+/// Bytes of memory per permitted session, which yields the default session limit. A session takes a few hundred bytes,
+/// but its connection takes much more.
 const PER_SESSION: u64 = 8 * 1024;
 
-/// The largest snapshot that a running server restores, bytes. It is in memory twice by the end.
+/// Returns the size in bytes of the largest snapshot that a running server will restore. By the end of a restore, the
+/// data is in memory twice.
 pub(crate) fn restore_bytes() -> u64 {
     *MEMORY / 4
 }
 
-/// How much clients may keep in memory.
+/// The memory budgets for queues, watches and sessions, derived from the memory limit of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shares {
-    /// Replies and events that wait to be read, bytes.
+    /// Maximum bytes of replies and watch events that clients have not yet read.
     pub replies_bytes: u64,
-    /// Long requests that come in or are under way, bytes.
+    /// Maximum bytes of large requests that are being received or processed.
     pub requests_bytes: u64,
-    /// Watches, bytes.
+    /// Maximum bytes used by watches.
     pub watches_bytes: u64,
-    /// Sessions.
+    /// Maximum number of sessions.
     pub sessions: u64,
-    /// The committed log, for servers that reconnect, bytes.
+    /// Maximum bytes of the in-memory committed log, from which reconnecting learners are synchronized.
     pub history_bytes: u64,
-    /// Transactions that wait for the disk, bytes.
+    /// Maximum bytes of transactions queued for the disk.
     pub disk_backlog_bytes: u64,
-    /// Packets that wait for one other server, bytes. A DIFF must fit, which has up to a third of the snapshot's size.
+    /// Maximum bytes of packets queued for one peer. A whole DIFF must fit, which can reach a third of the snapshot
+    /// size.
     pub link_bytes: u64,
 }
 
 impl Shares {
-    /// As the settings say, and where they say nothing as the memory of this process allows.
+    /// Computes the budgets from the memory limit of this process. Limits in `settings` override the computed values.
     #[must_use]
     pub fn here(settings: &MemoryLimits) -> Self {
         Self::of(settings, *MEMORY)
@@ -76,8 +79,8 @@ impl Shares {
     }
 }
 
-/// The least of what the machine has and what each control group allows in which this process is; of both
-/// versions, since a machine may have both.
+/// Returns the smaller of the machine's memory and the limits of this process's cgroups. Checks both cgroup v1 and v2,
+/// because a machine may use both.
 fn of_this_process(proc: &Path, groups: &Path) -> Option<u64> {
     let own = std::fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
     let limits = own.lines().filter_map(|line| {
@@ -101,8 +104,8 @@ fn of_machine(proc: &Path) -> Option<u64> {
     Some(kib * 1024)
 }
 
-/// The least limit from the group `path` up to the root. In a container the path may be that of the machine,
-/// of which only the root is there.
+/// Returns the lowest limit of the cgroup `path` and its ancestors. Missing directories are skipped: a container may
+/// see the host's cgroup path while only its own cgroup is mounted, as the root.
 fn least(root: &Path, path: &str, file: &str) -> Option<u64> {
     let group = root.join(path);
     let up = group.ancestors().take_while(|dir| dir.starts_with(root));
@@ -121,7 +124,7 @@ mod tests {
     use super::*;
     use crate::observability::metrics::{Kind, Limit};
 
-    /// The page that lists every limit.
+    /// The manual page that must list every limit.
     const PAGE: &str = include_str!("../../../../docs/limits.md");
 
     #[test]
@@ -179,7 +182,8 @@ mod tests {
             Some(6000)
         );
         assert_eq!(reported("4:cpu:/x\n3:memory:/\n", &one), Some(8_192_000));
-        // A container that sees its own group as the root, under the path that the machine knows.
+        // In a container, `/proc/self/cgroup` can show the host's path while the container's cgroup is mounted as the
+        // root.
         let inner = [("memory.max", "4000\n")];
         assert_eq!(reported("0::/system/box-1\n", &inner), Some(4000));
     }

@@ -1,4 +1,4 @@
-//! What the core gets of the settings.
+//! Translates the server's settings into the core's `PeerConfig`.
 
 use zk_core::config::ClientLimits;
 use zk_core::{Bugs, HistoryLimits, PeerConfig};
@@ -10,10 +10,10 @@ use crate::config::{Limits, Mode, Settings};
 use crate::lifecycle::memory::Shares;
 use crate::net::quorum_port::field_len_max;
 
-/// The id that marks the sessions of a server alone.
+/// The server id that a standalone server embeds in its session ids.
 const STANDALONE_SID: Sid = Sid(1);
 
-/// How much of the committed log is in memory.
+/// Returns the limits, in transactions and in bytes, of the in-memory committed log.
 pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
     let bytes = Shares::here(&s.limits.memory).history_bytes;
     HistoryLimits {
@@ -22,14 +22,14 @@ pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
     }
 }
 
-/// The longest transaction that Apache's servers, earlier releases and the log all accept.
+/// Returns the maximum transaction size that Apache's servers, earlier Quorate releases and the log format all accept.
 fn txn_bytes(limits: &Limits) -> u64 {
     let apache = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
     let len = apache.min(field_len_max(limits.jute_maxbuffer)) as u64;
     len.min(TXN_LEN_MAX.into())
 }
 
-/// The core's part of the settings.
+/// Builds the core's configuration from the settings and the memory budgets.
 pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
     let (sid, membership) = match &s.mode {
         Mode::Standalone => (STANDALONE_SID, None),

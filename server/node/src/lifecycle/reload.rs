@@ -1,9 +1,9 @@
-//! Takes those settings that need no restart from the file while the server runs.
+//! Reloads the settings that need no restart from `zoo.cfg` while the server runs.
 //!
-//! The file is small, so it is simply read again and compared: that follows the symbolic links by which
-//! Kubernetes swaps a mounted ConfigMap. What it says is judged as a whole, as at a start; when anything
-//! is wrong with it, nothing of it is taken, and what is in force stays. The files with logins are
-//! read with it.
+//! The file is small, so it is polled and compared. Unlike a file watch, polling also follows the symbolic links with
+//! which Kubernetes updates a mounted ConfigMap. The file is validated as a whole, as at startup: if anything is
+//! invalid, nothing is applied and the current settings stay in effect. The credential files are reloaded together with
+//! it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,31 +19,31 @@ use crate::config::{
 };
 use crate::context::ServerContext;
 
-/// How often the file is read.
+/// Interval at which the configuration file is polled.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// What is in force of the settings that may change, and what is not.
+/// The reloadable settings currently in effect, and the changes in the file that were not applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InForce {
-    /// The settings.
+    /// The values of the reloadable settings that are in effect.
     pub settings: RuntimeSettings,
-    /// Why those that the file has now are not taken.
+    /// The reason why the file's current content was rejected; `None` if it was accepted.
     pub refused: Option<Refusal>,
-    /// Keys whose new values wait for the next start.
+    /// The changed keys whose new values take effect only after a restart.
     pub pending: Vec<String>,
 }
 
-/// Settings that are not taken.
+/// A version of the configuration file that could not be read or failed validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Their revision, where it could be read.
+    /// The `quorate.settings.revision` of the rejected file, if it could be read.
     pub revision: Option<String>,
-    /// What is wrong, where, and what to write instead.
+    /// The error message, with the location of the problem and the suggested fix.
     pub error: String,
 }
 
 impl InForce {
-    /// What a server starts with.
+    /// Wraps the settings loaded at startup, with nothing rejected or pending.
     #[must_use]
     pub fn at_start(settings: RuntimeSettings) -> Self {
         Self {
@@ -54,16 +54,16 @@ impl InForce {
     }
 }
 
-/// What the files said when they were looked at.
+/// The content of the configuration files at the last poll, for detecting changes.
 #[derive(Clone, PartialEq, Eq)]
 struct Seen {
-    /// `zoo.cfg`.
+    /// The text of `zoo.cfg`.
     text: String,
-    /// The files with logins; empty before the first reading.
+    /// The content of the credential files; empty before the first poll.
     logins: LoginFiles,
 }
 
-/// Looks at the file until the task is ended.
+/// Polls the configuration files and applies their changes, until the task is cancelled.
 pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
     let mut last = Seen {
         text: context.settings.text.clone(),
@@ -77,7 +77,7 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
             pod.clone(),
             (!was_refused).then(|| last.clone()),
         );
-        // The file may sit on a slow disk; a socket's thread must not wait for it.
+        // Read on a blocking thread: the file may be on a slow disk, and must not stall a thread that serves sockets.
         let look = spawn_blocking(move || look(&shared.settings, pod.as_ref(), known.as_ref()));
         let Ok(look) = look.await else {
             continue;
@@ -93,7 +93,8 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
     }
 }
 
-/// Reads and judges the files, if they are not as they are known.
+/// Reads the configuration files, and parses and validates them if they differ from `known`. Returns `None` if they are
+/// unchanged.
 fn look(
     Settings { path, flags, .. }: &Settings,
     pod: Option<&PodIdentity>,
@@ -116,7 +117,7 @@ fn look(
     Ok(Some((Seen { text, logins }, settings)))
 }
 
-/// Takes what may be taken, and tells what has to wait.
+/// Applies the reloadable changes, and logs the changed keys that need a restart.
 async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new: &Settings) {
     let (path, flags) = (context.settings.path.as_path(), &context.settings.flags);
     let may_change = |key: &String| is_runtime(key);
@@ -141,7 +142,7 @@ async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new
         .filter_map(|(key, changed)| changed.then_some(key));
     let taken = since_last.iter().filter(|k| may_change(k));
     let taken: Vec<&str> = taken.map(String::as_str).chain(users).collect();
-    // First of all: who reads that the settings are in force may log in by them at once.
+    // Update the core's credentials first: a client may log in as soon as the status shows the new settings as applied.
     if settings.credentials != before.settings.credentials
         && !judge_by(context, settings.credentials.clone()).await
     {
@@ -163,13 +164,14 @@ async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new
     });
 }
 
-/// The new settings, with the users of SASL that were there `before` where the new ones are to wait.
+/// Returns the new reloadable settings. Keeps the previous SASL users if a user-related key needs a restart, or if the
+/// new files define no users.
 fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> RuntimeSettings {
     let mut settings = new.runtime.clone();
     if pending.iter().any(|key| is_about_users(key)) {
         settings.keep_users(before);
     } else if !settings.has_sasl() && before.has_sasl() {
-        // Half a file has none either.
+        // Keep the previous users, because a partially written JAAS file also looks like one without users.
         warn!(
             "the file of {JAAS_KEY} has no users for clients; the previous users stay valid until the next \
              start"
@@ -179,7 +181,7 @@ fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> R
     settings
 }
 
-/// Has the core judge logins by these; false when the server is going down. It has heard when it answers.
+/// Sends new credentials to the core and waits until it has applied them. Returns false if the server is shutting down.
 async fn judge_by(context: &ServerContext, credentials: Credentials) -> bool {
     let input = Input::Credentials(Box::new(credentials));
     context.queries.tell(input).await && context.queries.ask(|_| ()).await.is_some()
@@ -189,7 +191,7 @@ fn listed(path: &Path, keys: &[&str]) -> String {
     format!("{} of {}", keys.join(", "), path.display())
 }
 
-/// Says once why the file is of no use.
+/// Records that the changed settings were rejected, and logs each distinct rejection once.
 fn refuse(context: &ServerContext, refusal: Refusal) {
     let before = context.in_force();
     if before.refused.as_ref() == Some(&refusal) {

@@ -1,4 +1,4 @@
-//! `quorate serve`: one server, from its configuration to its end.
+//! `quorate serve`: loads the configuration, starts all components of one server, and shuts them down.
 
 mod clients;
 mod error;
@@ -39,20 +39,21 @@ use crate::observability::telemetry::Telemetry;
 
 pub use error::ServeError;
 
-/// How long a pod waits for another process to leave its data directory: longer than a server may take
-/// to stop, and less than what makes a container's restarts slow.
+/// Maximum time that a pod waits for another process to release the data directory lock. It is longer than a graceful
+/// shutdown, but short enough not to slow down container restarts.
 const LOCK_PATIENCE: Duration = Duration::from_secs(20);
 
-/// Threads for the sockets and the core, even with one processor: a long task on one does not stop heartbeats.
+/// Minimum number of runtime worker threads, even on one CPU, so that a long task on one thread cannot block
+/// heartbeats.
 const THREADS_MIN: usize = 2;
 
-/// Between two looks whether it is free.
+/// Interval between attempts to lock the data directory.
 const LOCK_PAUSE: Duration = Duration::from_millis(200);
 
-/// Runs the server until it is asked to stop.
+/// Runs the server until it receives SIGTERM or SIGINT, and re-executes the process if a restart is requested.
 ///
 /// # Errors
-/// It cannot start.
+/// Fails if the server cannot start or cannot re-execute itself.
 pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), ServeError> {
     let clock = Clock::start();
     descriptors::raise();
@@ -64,7 +65,7 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
         )
         .enable_all()
         .build()?;
-    // A pod that is deleted by force may come back elsewhere while its last process still ends.
+    // A force-deleted pod can start again while its previous process is still exiting and holds the directory lock.
     let patience = pod.map_or(Duration::ZERO, |_| LOCK_PATIENCE);
     let mut reported = false;
     let outcome = loop {
@@ -77,7 +78,8 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
         let serving = serve(clock, settings, pod, log.clone(), runtime.handle().clone());
         let outcome = runtime.block_on(serving);
         match outcome {
-            // The settings are read anew: the other process may have written down other members.
+            // Retry with freshly loaded settings, because the process that holds the lock may have changed the
+            // membership file.
             Err(ServeError::Storage(locked)) if locked.is_lock() && clock.elapsed() < patience => {
                 if !reported {
                     warn!(
@@ -126,7 +128,7 @@ async fn serve_with_telemetry(
     tokio::spawn(metrics::watch_space(context.clone()));
     let (client_tx, client_rx) = mpsc::channel::<ClientMessage>(QUEUE_LEN);
     let port = Arc::new(ClientPort::new(context.clone(), client_tx.clone()));
-    // Before the data directory is read: probes must not take a server that reads for a dead one.
+    // Open the admin port before loading the data directory, so that the liveness probe passes during a long load.
     http::serve(&port).await?;
     let (peer, storage) = read_data(&context, storage)?;
     let client_ports = clients::open(&context).await?;
@@ -178,12 +180,12 @@ async fn serve_with_telemetry(
         .audit
         .server("serverStop", Outcome::Invoked);
     stop(stop_tx, driver, queue, storage_thread).await;
-    // The channels must outlive the driver, which takes a closed one for an endless stream.
+    // Hold these senders until the driver has stopped, so that its input channels never close while it runs.
     drop((client_tx, peer_tx));
     Ok(ending)
 }
 
-/// Reads the data directory, and begins with what is in it.
+/// Loads the data directory, creates the core from the recovered state, and publishes the first status.
 fn read_data(
     context: &ServerContext,
     storage: Storage<StdFs>,
@@ -201,7 +203,7 @@ fn read_data(
     Ok((peer, opened.storage))
 }
 
-/// Lets the core finish its turn and the disk everything it was given.
+/// Stops the driver after its current turn, and waits up to `SHUTDOWN_MAX` for the storage thread to drain its queue.
 async fn stop(
     stop: watch::Sender<bool>,
     driver: tokio::task::JoinHandle<()>,

@@ -1,4 +1,4 @@
-//! The end: in order on a signal, at once on an error that makes going on wrong.
+//! Process termination: graceful shutdown on a signal, restart by `exec`, and immediate exit on a fatal error.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, info};
 
-/// Everything must be over by then: the kubelet and people wait no longer with good reason.
+/// Maximum time to wait for the driver and the storage thread at shutdown, so that a stuck disk cannot delay the exit.
 pub const SHUTDOWN_MAX: Duration = Duration::from_secs(5);
 
 /// Exit codes of Apache ZooKeeper 3.9 (`ExitCode`).
@@ -18,18 +18,18 @@ pub mod exit_code {
     pub const INVALID_INVOCATION: i32 = 2;
     /// The data directory cannot be used.
     pub const DATA_DIR: i32 = 3;
-    /// The admin port cannot be had.
+    /// The admin port cannot be bound.
     pub const ADMIN: i32 = 4;
     /// A snapshot could not be written.
     pub const SNAPSHOT: i32 = 10;
-    /// The election port cannot be had.
+    /// The election port cannot be bound.
     pub const ELECTION_PORT: i32 = 14;
 }
 
 /// Waits for SIGTERM or SIGINT.
 ///
 /// # Errors
-/// Signals cannot be caught.
+/// Fails if the signal handlers cannot be installed.
 pub async fn requested() -> std::io::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
     let mut int = signal(SignalKind::interrupt())?;
@@ -40,22 +40,22 @@ pub async fn requested() -> std::io::Result<()> {
     Ok(())
 }
 
-/// How a server ended that did not fail.
+/// The reason why a server shut down without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Somebody stopped it.
+    /// The process received SIGTERM or SIGINT.
     Stopped,
-    /// It has to start again with what is on disk.
+    /// The server must restart from its on-disk state.
     Restart,
 }
 
-/// Starts the program anew in this process, so that nothing of the old state is left and no container ends; returns
-/// only the error.
+/// Re-executes the program in the same process, which discards all in-memory state without terminating the container.
+/// Returns only if `exec` fails.
 #[must_use]
 pub fn again() -> std::io::Error {
     info!("starting again");
     let mut arguments = std::env::args_os();
-    // On Linux this path names the running binary even if its file has been replaced.
+    // On Linux, `/proc/self/exe` refers to the running binary even if its file has been replaced.
     let program = match cfg!(target_os = "linux") {
         true => Ok("/proc/self/exe".into()),
         false => std::env::current_exe(),
@@ -70,8 +70,8 @@ pub fn again() -> std::io::Error {
     command.args(arguments).exec()
 }
 
-/// Ends the process because it must not go on: a server that cannot write, or whose state is in
-/// doubt, must not answer another request. What was acknowledged is on disk already.
+/// Logs `why` and exits immediately. A server that cannot write, or whose state is in doubt, must not answer another
+/// request. No flush is needed, because everything acknowledged is already on disk.
 pub fn fatal(code: i32, why: &str) -> ! {
     error!("{why}; exiting with code {code}");
     std::process::exit(code)

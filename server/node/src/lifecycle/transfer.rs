@@ -1,4 +1,4 @@
-//! Leadership transfer: on request of an operator, and before a leader stops.
+//! Runs a leadership transfer, either on request through the admin port or before a leader shuts down.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use zk_wire::election::ServerState;
 
 use crate::context::{ServerContext, Transfer};
 
-/// Patience of a leader that is to stop.
+/// Timeout of the leadership transfer before a leader shuts down.
 const BEFORE_STOP: Duration = Duration::from_secs(2);
 
-/// What the core and its timer may take beyond the patience of a leadership transfer.
+/// Extra time beyond a leadership transfer's timeout, for the core's timer to fire and report the result.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// Bound of the wait for the successor to serve.
+/// Maximum time to wait after a leadership transfer until this server serves clients under the new leader.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
 
-/// Transfers the leadership to `to`, or to whichever voter has most.
+/// Transfers the leadership to `to`, or to the most up-to-date voter if `to` is `None`. Returns the new leader's id.
 ///
 /// # Errors
-/// Why this server leads on, or that it is not known who does.
+/// Fails with a message if the transfer is refused or times out, or if its outcome is unknown.
 pub async fn run(context: &ServerContext, to: Option<Sid>, patience: Duration) -> Transfer {
     let mut outcomes = context.transfers.subscribe();
     outcomes.mark_unchanged();
@@ -46,12 +46,12 @@ pub async fn run(context: &ServerContext, to: Option<Sid>, patience: Duration) -
     }
 }
 
-/// Bound of the wait for a quorum without this server. A server of Apache's hears of the end of the
-/// lead from its socket and takes part in an election of its own first.
+/// Maximum time to wait until the new leader has a quorum without this server. Apache servers need longer, because they
+/// notice the transfer only when their socket closes and then run an election.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
-/// A leader that is asked to stop transfers the leadership first, and goes when its successor serves with
-/// a quorum of others: by then everybody has heard, and nothing depends on this server.
+/// Prepares a leader for shutdown: transfers the leadership, then waits until the new leader has a quorum of other
+/// servers, so that stopping this server causes no outage.
 pub async fn before_stop(context: &ServerContext) {
     if !context.settings.transfer {
         return;

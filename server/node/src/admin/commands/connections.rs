@@ -1,13 +1,13 @@
-//! `connections`, and the connections of `stats`.
+//! The `connections` command, and the connection list of the `stats` command.
 //!
-//! Source: `ServerCnxn.getConnectionInfo` of Apache ZooKeeper 3.9.
+//! Mirrors `ServerCnxn.getConnectionInfo` of Apache ZooKeeper 3.9.
 
 use super::Members;
 use crate::admin::json::Json;
 use crate::context::ServerContext;
 use crate::net::client_port::Client;
 
-/// Everything about each connection.
+/// Lists every client connection with its counters, session and latencies (the `connections` command).
 pub(super) fn all(context: &ServerContext) -> Members {
     by_port(context, |client| {
         let mut members = brief_members(client);
@@ -30,7 +30,7 @@ pub(super) fn all(context: &ServerContext) -> Members {
     })
 }
 
-/// The counts of each connection.
+/// Lists every client connection with only its address and counters (for the `stats` command).
 pub(super) fn brief(context: &ServerContext) -> Members {
     by_port(context, brief_members)
 }

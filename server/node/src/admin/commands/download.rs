@@ -1,7 +1,8 @@
-//! A snapshot on its way to who asked for it.
+//! Streams a snapshot to an HTTP client.
 //!
-//! It waits in a file without a name, which goes with the process at the latest: a reader who is slow, or
-//! does not read at all, holds no memory. Where the disk has no room to spare it waits in memory.
+//! The snapshot is spooled to an unlinked temporary file, which disappears at the latest when the process exits. A slow
+//! or stalled client therefore holds no memory. If the disk is short of space, the snapshot is spooled in memory
+//! instead.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -21,26 +22,27 @@ use zk_core::Database;
 
 use crate::context::ServerContext;
 
-/// Bytes that are read and handed over at once.
+/// Size of each chunk of the response body, in bytes.
 const PIECE_LEN: usize = 256 * 1024;
 
-/// Name of the file for the moment between its creation and its removal; one that a crash left is used again.
+/// Name of the temporary file between its creation and its unlinking. A file left behind by a crash is reused.
 const NAME: &str = "snapshot.download";
 
-/// The disk keeps this many times the snapshot free: the log needs it more.
+/// A snapshot is spooled to disk only if this multiple of its size stays free afterwards. The transaction log needs the
+/// space more.
 const SPARE_FACTOR: u64 = 2;
 
-/// A snapshot that waits to be sent.
+/// A serialized snapshot, buffered until the HTTP client has downloaded it.
 #[derive(Debug)]
 pub(super) enum Parked {
-    /// In a file without a name.
+    /// Spooled to an unlinked temporary file.
     OnDisk(File),
-    /// Where there is no room for such a file.
+    /// Fallback if the disk is short of space or the temporary file cannot be written.
     InMemory(Bytes),
 }
 
 impl Parked {
-    /// Makes the file where it can wait; gives its length, too.
+    /// Serializes `state` to a temporary file, or to memory as a fallback. Returns the length in bytes and the result.
     pub(super) fn keep(state: &Database, context: &ServerContext) -> io::Result<(usize, Self)> {
         let len = state.snapshot_len();
         let free = context.metrics.data_space.free.value();
@@ -65,7 +67,7 @@ impl Parked {
                 file.read_exact_at(&mut piece, at)?;
                 Ok(piece.into())
             }
-            // A part of the same memory would hold all of it until it is sent.
+            // Copy the chunk: a `Bytes` slice would keep the whole snapshot alive until the chunk is sent.
             Self::InMemory(content) => {
                 let piece = content.slice(at..at.saturating_add(len));
                 Ok(Bytes::copy_from_slice(&piece))
@@ -74,21 +76,21 @@ impl Parked {
     }
 }
 
-/// Writes the snapshot file of a state; gives its length.
+/// Writes `state` in the snapshot file format and returns the number of bytes written.
 fn write(state: &Database, to: &mut impl Write) -> io::Result<usize> {
     let (zxid, digest) = (state.last_applied(), state.digest());
     let len = zk_storage::snapshot_file(to, state.snapshot(), zxid, digest)?;
     usize::try_from(len).map_err(io::Error::other)
 }
 
-/// The same in a file in `dir`.
+/// Writes a snapshot of `state` to an unlinked file in `dir`. Returns the length in bytes and the file.
 fn on_disk(state: &Database, dir: &Path) -> io::Result<(usize, File)> {
     let mut file = nameless(dir)?;
     let len = write(state, &mut file)?;
     Ok((len, file))
 }
 
-/// An empty file in `dir` that nobody finds.
+/// Creates an empty temporary file in `dir` and unlinks it, so that only the returned handle refers to it.
 fn nameless(dir: &Path) -> io::Result<File> {
     static NAMING: Mutex<()> = Mutex::new(());
     let path = dir.join(NAME);
@@ -100,11 +102,12 @@ fn nameless(dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// The body of an answer that has all of it. The place is free again when it is sent, when the reader is
-/// gone, and when nothing was taken for as long as `stall`.
+/// Returns a response body that streams the snapshot. The download permit is released when the transfer completes, the
+/// client disconnects, or the client reads nothing for the duration `stall`.
 pub(super) fn send(copy: Parked, len: usize, stall: Duration, place: OwnedSemaphorePermit) -> Body {
     let (sender, receiver) = mpsc::channel(1);
-    // The task and not the body has the copy and the place: a reader that does not read would keep those.
+    // A separate task owns the snapshot and the permit. If the body owned them, a stalled client would hold both
+    // forever.
     tokio::spawn(async move {
         if let Err(why) = feed(Arc::new(copy), len, stall, sender).await {
             info!("sending a snapshot to a client of the admin port failed: {why}");

@@ -1,7 +1,6 @@
-//! `dump`, `hash` and the watches: what only the core knows.
+//! The `dump`, `hash` and watch commands, which query the core because the published status lacks their data.
 //!
-//! Source: `Commands.DumpCommand`, `DigestCommand`, `WatchCommand` and their kin of Apache ZooKeeper
-//! 3.9.
+//! Mirrors `Commands.DumpCommand`, `DigestCommand`, `WatchCommand` and related classes of Apache ZooKeeper 3.9.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::admin::json::Json;
 use crate::context::ServerContext;
 use crate::net::client_port::by_path;
 
-/// Sessions by their ends, and ephemerals by their sessions.
+/// Lists the sessions by expiry time, and the ephemeral nodes by session.
 pub(super) async fn dump(context: &ServerContext) -> Option<Members> {
     let (sessions, ephemerals) = context
         .queries
@@ -43,7 +42,7 @@ fn list(ids: &[SessionId]) -> Json {
     Json::List(ids.iter().map(|id| Json::Int(id.0)).collect())
 }
 
-/// Digests at some transactions.
+/// Lists recent tree digests with their zxids (the `hash` command).
 pub(super) async fn digests(context: &ServerContext) -> Option<Members> {
     let digests = context.queries.ask(zk_core::Peer::digest_report).await?;
     let rows = digests.into_iter().map(|(zxid, digest)| {
@@ -60,7 +59,7 @@ async fn ask(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>
     context.queries.ask(zk_core::Peer::watch_report).await
 }
 
-/// How many watch how much.
+/// Counts the data watches, the watched paths, and the connections that have such watches.
 pub(super) async fn watch_summary(context: &ServerContext) -> Option<Members> {
     let counts = context.queries.ask(zk_core::Peer::watch_counts).await?;
     let [connections, paths, total] = counts.map(Json::count);
@@ -71,7 +70,7 @@ pub(super) async fn watch_summary(context: &ServerContext) -> Option<Members> {
     ])
 }
 
-/// Paths by session.
+/// Lists the watched paths of each session.
 pub(super) async fn watches(context: &ServerContext) -> Option<Members> {
     let watches = ask(context).await?;
     let rows = watches
@@ -81,7 +80,7 @@ pub(super) async fn watches(context: &ServerContext) -> Option<Members> {
     Some(vec![("session_id_to_watched_paths".into(), rows)])
 }
 
-/// Sessions by path.
+/// Lists the watching sessions of each watched path.
 pub(super) async fn watches_by_path(context: &ServerContext) -> Option<Members> {
     let watches = ask(context).await?;
     let rows = by_path(&watches)

@@ -1,7 +1,7 @@
-//! `leader`, `observers`, `voting_view`, `zabstate`: the ensemble as this member sees it.
+//! The `leader`, `observers`, `voting_view` and `zabstate` commands, which show this server's view of the ensemble.
 //!
-//! Source: `Commands.LeaderCommand`, `ObserverCommand`, `VotingViewCommand`, `ZabStateCommand` of
-//! Apache ZooKeeper 3.9.
+//! Mirrors `Commands.LeaderCommand`, `ObserverCommand`, `VotingViewCommand` and `ZabStateCommand` of Apache ZooKeeper
+//! 3.9.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::Members;
 use crate::admin::json::Json;
 use crate::context::ServerContext;
 
-/// Who leads.
+/// Reports the id and host of the current leader, and whether this server is the leader.
 pub(super) fn leader(context: &ServerContext) -> Members {
     let Some((sid, membership)) = context.ensemble() else {
         let error = Json::text("server is not initialized");
@@ -30,7 +30,7 @@ pub(super) fn leader(context: &ServerContext) -> Members {
     ]
 }
 
-/// The observers that follow this server.
+/// Lists the observers that are connected to this server and in sync.
 pub(super) fn observers(context: &ServerContext) -> Members {
     let published = context.published();
     let membership = context.ensemble().map(|(_, membership)| membership);
@@ -63,7 +63,7 @@ pub(super) fn observers(context: &ServerContext) -> Members {
     ]
 }
 
-/// The voters and their addresses.
+/// Lists the voters of the committed config with their addresses.
 pub(super) fn voting_view(context: &ServerContext) -> Members {
     let rows = context.ensemble().map(|(_, membership)| {
         let voters = membership
@@ -90,7 +90,7 @@ pub(super) fn voting_view(context: &ServerContext) -> Members {
     vec![("current_config".into(), rows)]
 }
 
-/// Phase, addresses and position of this member.
+/// Reports this server's Zab phase, addresses and last applied zxid.
 pub(super) fn zab_state(context: &ServerContext) -> Members {
     let published = context.published();
     let s = &published.status;
@@ -136,7 +136,7 @@ pub(super) fn zab_state(context: &ServerContext) -> Members {
     ]
 }
 
-/// Addresses in the form of Apache's `MultipleAddresses`.
+/// Formats addresses like the JSON serialization of Apache's `MultipleAddresses`.
 fn addresses(places: &[HostPort]) -> Json {
     let text = |at: &HostPort| format!("{}:{}", at.host, at.port);
     let all = || Json::texts(places.iter().map(text));

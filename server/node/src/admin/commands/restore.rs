@@ -1,7 +1,7 @@
-//! `restore`: the tree becomes that of the snapshot in the request.
+//! The `restore` command: replaces the whole tree with the snapshot in the request body.
 //!
-//! Apache's `RestoreCommand` replaces the memory of one server. Here the difference is written as transactions, so it
-//! reaches all servers and survives a restart.
+//! Apache's `RestoreCommand` replaces the in-memory state of one server. Quorate writes the difference as transactions,
+//! so the restore reaches all servers and survives a restart.
 
 use std::io;
 
@@ -23,7 +23,7 @@ use crate::restore::{self, RestoreError};
 
 const NAME: &str = "restore";
 
-/// Handles the request.
+/// Handles `POST /commands/restore`, subject to the rate limit.
 pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
     let context = &shared.context;
     let Some(admin) = context
@@ -56,7 +56,7 @@ pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
     }
 }
 
-/// Gives the zxid of the snapshot.
+/// Receives and restores the uploaded snapshot, and returns the snapshot's last zxid.
 async fn run(shared: &Shared, body: Body) -> Result<u64, RestoreError> {
     let restore = shared.restorer.begin()?;
     let received = receive(&shared.context, body).await;
@@ -66,7 +66,7 @@ async fn run(shared: &Shared, body: Body) -> Result<u64, RestoreError> {
     Ok(zxid)
 }
 
-/// The snapshot waits on the disk until all of it is there.
+/// Spools the uploaded snapshot to the data directory, and loads it once the upload is complete.
 async fn receive(context: &ServerContext, body: Body) -> Result<Database, RestoreError> {
     let failed = |e: io::Error| {
         RestoreError::Refused(format!(

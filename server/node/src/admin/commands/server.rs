@@ -1,7 +1,6 @@
-//! The commands about this server alone.
+//! Admin commands that report the settings, environment and statistics of this server.
 //!
-//! Source: `Commands` and its inner classes, `ServerStats`, `ZooKeeperServerConf` of Apache
-//! ZooKeeper 3.9.
+//! Mirrors `Commands` and its inner classes, `ServerStats` and `ZooKeeperServerConf` of Apache ZooKeeper 3.9.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,7 +13,7 @@ use crate::context::ServerContext;
 use crate::net::client_port::{self, directory_sizes};
 use crate::observability::metrics::{self, Sizes};
 
-/// The settings.
+/// Reports the client port, directories, timeouts and connection limit (the `configuration` command).
 pub(super) fn configuration(context: &ServerContext) -> Members {
     let s = &context.settings;
     let port = i64::from(client_port::conf_port(s.client.as_ref()));
@@ -51,7 +50,7 @@ pub(super) fn configuration(context: &ServerContext) -> Members {
     ]
 }
 
-/// Bytes in the two directories.
+/// Reports the sizes of the data directory and the log directory, in bytes.
 pub(super) async fn dirs(context: &ServerContext) -> Members {
     let [data, log] = directory_sizes(context).await;
     vec![
@@ -60,7 +59,7 @@ pub(super) async fn dirs(context: &ServerContext) -> Members {
     ]
 }
 
-/// Where the server runs.
+/// Reports the environment of the process, with the same keys as the `envi` four-letter word.
 pub(super) fn environment() -> Members {
     let lines = client_port::environment().into_iter();
     lines
@@ -68,8 +67,8 @@ pub(super) fn environment() -> Members {
         .collect()
 }
 
-/// What a Java server tells about its machine: here the definitions that this server was given, and
-/// where it runs.
+/// Emulates the JVM system properties that Apache reports, from the process environment and the properties that this
+/// server was started with.
 pub(super) fn system_properties(context: &ServerContext) -> Members {
     let mut properties: BTreeMap<String, String> = client_port::environment()
         .into_iter()
@@ -85,12 +84,12 @@ pub(super) fn system_properties(context: &ServerContext) -> Members {
         .collect()
 }
 
-/// The mask.
+/// Reports the trace mask, which exists only for compatibility with Apache and has no effect.
 pub(super) fn trace_mask(context: &ServerContext) -> Members {
     vec![("tracemask".into(), Json::Int(context.trace_mask()))]
 }
 
-/// Sets the mask.
+/// Stores the `traceMask` argument and reports the new mask.
 pub(super) fn set_trace_mask(
     context: &ServerContext,
     arguments: &HashMap<String, String>,
@@ -107,7 +106,7 @@ pub(super) fn set_trace_mask(
     }
 }
 
-/// The text of the file that the server began with, secrets hidden.
+/// Reports the text of `zoo.cfg` as read at startup, with secrets masked. The value is null for an ensemble member.
 pub(super) fn initial_configuration(context: &ServerContext) -> Members {
     let text = match &context.settings.mode {
         Mode::Standalone => Json::text(secrets::masked_file(&context.settings.text)),
@@ -116,7 +115,7 @@ pub(super) fn initial_configuration(context: &ServerContext) -> Members {
     vec![("initial_configuration".into(), text)]
 }
 
-/// The last snapshot: its zxid, and when, in seconds.
+/// Reports the zxid of the last snapshot and its Unix time in seconds.
 pub(super) fn last_snapshot(context: &ServerContext) -> Members {
     let (zxid, wall_ms) = context.last_snapshot();
     vec![
@@ -125,7 +124,7 @@ pub(super) fn last_snapshot(context: &ServerContext) -> Members {
     ]
 }
 
-/// All metrics.
+/// Reports the version, the role and all metrics (the `monitor` command).
 pub(super) fn metrics(context: &ServerContext) -> Members {
     let published = context.published();
     let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
@@ -153,7 +152,7 @@ fn sizes(sizes: &Sizes) -> Json {
     ])
 }
 
-/// `server_stats`.
+/// Reports packet counts, latencies and sizes (the `server_stats` command).
 pub(super) async fn stats(context: &ServerContext) -> Members {
     let [data, log] = directory_sizes(context).await;
     let published = context.published();

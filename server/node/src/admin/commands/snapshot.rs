@@ -1,6 +1,6 @@
-//! `snapshot`: the state of one moment over HTTP.
+//! The `snapshot` command: takes a consistent snapshot and streams it over HTTP or saves it to disk.
 //!
-//! Source: `Commands.SnapshotCommand` of Apache ZooKeeper 3.9.
+//! Mirrors `Commands.SnapshotCommand` of Apache ZooKeeper 3.9.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,10 +17,10 @@ use crate::context::ServerContext;
 use crate::disk::Saved;
 use crate::observability::metrics::Limit;
 
-/// Snapshots that are made or sent at once.
+/// Maximum number of `snapshot` commands in progress at once, including their downloads.
 const DOWNLOADS_MAX: usize = 2;
 
-/// What is known of the snapshots that were asked for.
+/// The rate limit and the concurrency limit of the `snapshot` command.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     limiter: Limiter,
@@ -36,12 +36,13 @@ impl Default for Snapshots {
     }
 }
 
-/// When the last snapshot was made or restored, since the process began.
+/// Enforces a minimum interval between snapshot commands, or between restore commands. Holds the process uptime at the
+/// last admitted request.
 #[derive(Debug, Default)]
 pub(super) struct Limiter(Mutex<Option<Duration>>);
 
 impl Limiter {
-    /// Whether one more may be made at `now`.
+    /// Returns true and records `now` if at least `interval` has passed since the last admitted request.
     pub(super) fn admit(&self, now: Duration, interval: Duration) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_some_and(|last| now < last + interval) {
@@ -52,7 +53,8 @@ impl Limiter {
     }
 }
 
-/// `snapshot`: the file's bytes, or with `streaming=false` a file in the data directory.
+/// Handles the `snapshot` command. Streams the snapshot in the response, or with `streaming=false` saves it in the data
+/// directory.
 pub(super) async fn take(
     context: &Arc<ServerContext>,
     snapshots: &Snapshots,
@@ -146,7 +148,7 @@ mod tests {
             Telemetry::start(&settings, None, Log::unread(), clock, &Handle::current()).unwrap();
         let (queries, asked) = Queries::channel();
         let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
-        // The core has stopped.
+        // Simulate a stopped core by dropping the receiver of its query channel.
         drop(asked);
         let answer = take(&context, &Snapshots::default(), &HashMap::new()).await;
         assert_eq!(answer.status(), StatusCode::INTERNAL_SERVER_ERROR);

@@ -1,4 +1,4 @@
-//! The body of a request, which has to come in time.
+//! A deadline for receiving the body of an HTTP request.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -9,7 +9,7 @@ use axum::body::{Bytes, HttpBody};
 use hyper::body::{Frame, Incoming, SizeHint};
 use tokio::time::{Sleep, sleep};
 
-/// A body that fails when it is not there as a whole within some time.
+/// A request body that fails unless it arrives completely before a deadline.
 pub(super) struct Timely {
     body: Incoming,
     end: Pin<Box<Sleep>>,

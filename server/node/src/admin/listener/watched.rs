@@ -1,4 +1,5 @@
-//! A connection that keeps its place while something moves on it, and ends when nobody reads what is written.
+//! A stream wrapper for HTTP connections that times out stalled writes and reports activity to the connection limiter,
+//! which evicts idle connections first.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -11,12 +12,12 @@ use tokio::time::{Sleep, sleep};
 
 use crate::net::door::Place;
 
-/// A stream of a place.
+/// A stream that records each read and write on its connection permit, and fails if a write stalls for too long.
 pub(super) struct Watched<S> {
     stream: S,
     place: Arc<Place>,
     patience: Duration,
-    /// Until when the other side has to read, while it does not.
+    /// The timeout of the currently blocked write; `None` while writes make progress.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
@@ -30,7 +31,8 @@ impl<S> Watched<S> {
         }
     }
 
-    /// What becomes of an attempt to write.
+    /// Passes on the result of a write poll, or fails with `TimedOut` if writes have been pending for the whole
+    /// timeout.
     fn judge<T>(
         &mut self,
         attempt: Poll<io::Result<T>>,

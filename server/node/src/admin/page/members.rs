@@ -1,5 +1,7 @@
-//! The members as this server knows them: all that are in the config, and the learners that a leader feeds
-//! beside those. Whether the others are in sync, only the leader knows.
+//! The member list and the ensemble health for the web UI.
+//!
+//! The list has all servers of the committed and proposed configs, plus any other learners connected to the leader.
+//! Only the leader knows whether other members are in sync.
 
 use std::collections::BTreeSet;
 
@@ -14,83 +16,83 @@ use super::names;
 use crate::admin::election::synchronization_page;
 use crate::config::Zones;
 
-/// How a member is doing.
+/// The state of an ensemble member, as seen by the server that serves the web UI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Condition {
-    /// This server, which serves clients.
+    /// The member is this server, and it serves clients.
     Serving,
-    /// This server, which serves nobody.
+    /// The member is this server, and it does not serve clients.
     NotServing,
-    /// It is in sync with the leader.
+    /// The member is in sync with the leader.
     Synced,
-    /// The leader synchronizes it.
+    /// The leader is synchronizing the member.
     Syncing,
-    /// It does not follow the leader.
+    /// The member is not connected to the leader.
     Away,
-    /// Only the leader knows.
+    /// This server is not the leader, so it does not know the state of other members.
     Unknown,
 }
 
-/// One member.
+/// One row of the web UI's member table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Member {
-    /// Id.
+    /// The server id.
     id: i64,
-    /// Where it is, if somebody wrote that down.
+    /// The member's zone, if one is configured.
     zone: Option<String>,
-    /// Host between servers; `None` for one that is in no config.
+    /// The host at which other servers reach the member; `None` if the member is in no config.
     host: Option<String>,
-    /// Its pod, where it has one.
+    /// The member's pod name, if its host is a Kubernetes pod DNS name.
     pod: Option<String>,
-    /// Where clients connect, if its line says so.
+    /// The address for clients, if the member's `server.N` line has a client port.
     client: Option<String>,
-    /// Whether it votes.
+    /// Whether the member is a voter in the committed config.
     voter: bool,
-    /// Whether the config in force has it.
+    /// Whether the member is in the committed config.
     in_config: bool,
-    /// Whether it leads, as far as this server knows.
+    /// Whether the member is the leader, as far as this server knows.
     leads: bool,
-    /// Whether it is this server.
+    /// Whether the member is the server that produced this response.
     here: bool,
-    /// How it is doing.
     condition: Condition,
-    /// Transactions that it is not known to have; `None`: not known here.
+    /// Number of transactions that the member is not known to have; `None` unless it is a learner of this leader.
     lag: Option<u64>,
-    /// Age of the oldest of them, ms; it may wait for an answer without lacking any.
+    /// Age of the oldest transaction that the member has not confirmed, in ms. It can be nonzero while `lag` is 0, if
+    /// the leader is waiting for a reply.
     lag_ms: Option<u64>,
-    /// How the leader synchronized it; `None`: not known here.
+    /// The method and size of the member's synchronization with the leader; `None` if this server does not know them.
     synchronization: Option<SynchronizationPage>,
-    /// `joins`, `leaves`, `getsVote` or `losesVote` by the change that is under way.
+    /// The effect of the pending reconfiguration on the member: `joins`, `leaves`, `getsVote` or `losesVote`.
     change: Option<&'static str>,
 }
 
-/// What this server knows of the ensemble.
+/// This server's knowledge of the ensemble, from which the member table is built.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct View<'a> {
-    /// Own id.
+    /// The id of this server.
     pub(super) own: Sid,
-    /// Whether clients are served here.
+    /// Whether this server serves clients.
     pub(super) serving: bool,
-    /// Who leads.
+    /// The current leader, if this server knows of one.
     pub(super) leader: Option<Sid>,
-    /// As leader: the learners.
+    /// The connected learners; `None` unless this server is the leader.
     pub(super) learners: Option<&'a [LearnerStatus]>,
-    /// Time of the process.
+    /// The current monotonic time, for computing the lag of learners.
     pub(super) now: Mono,
-    /// The config in force.
+    /// The committed config.
     pub(super) committed: &'a Membership,
-    /// The one that is proposed.
+    /// The proposed config, while a reconfiguration is in progress.
     pub(super) proposed: Option<&'a Membership>,
-    /// Where members are.
+    /// The configured zones of the members.
     pub(super) zones: &'a Zones,
-    /// The only port that clients may use, where that of the lines is closed.
+    /// The TLS client port, which replaces the port of the `server.N` lines if the plaintext client port is disabled.
     pub(super) secure_port: Option<u16>,
 }
 
 impl View<'_> {
-    /// All members by their ids.
+    /// Builds the member table, sorted by server id.
     pub(super) fn members(&self) -> Vec<Member> {
         let in_configs = [Some(self.committed), self.proposed].into_iter().flatten();
         let mut ids: BTreeSet<Sid> = in_configs.flat_map(|c| c.servers.keys()).copied().collect();
@@ -135,21 +137,21 @@ impl View<'_> {
     }
 }
 
-/// How the ensemble is.
+/// A summary of the ensemble's health for the web UI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Health {
-    /// healthy, degraded (a voter is away or catches up), unavailable (there is no leader), or available where
-    /// only the leader knows more.
+    /// One of `healthy`, `degraded` (a voter is disconnected or synchronizing), `unavailable` (no leader), or
+    /// `available` (another server leads, so this server knows no details).
     state: &'static str,
-    /// Voters that are in sync, this one included; `None`: only the leader knows.
+    /// Number of voters in sync, including the leader; `None` unless this server is the leader.
     synced: Option<usize>,
-    /// Voters in the config.
+    /// Number of voters in the committed config.
     voters: usize,
 }
 
 impl Health {
-    /// Of an ensemble with these members, as far as this server knows.
+    /// Derives the ensemble's health from the member table.
     pub(super) fn of(members: &[Member], leader: Option<Sid>) -> Self {
         let voters = members.iter().filter(|m| m.voter);
         let level = |m: &&Member| matches!(m.condition, Condition::Serving | Condition::Synced);
@@ -169,7 +171,8 @@ impl Health {
     }
 }
 
-/// A port that is open on all addresses is reached at the host that the others use.
+/// Returns the address at which clients reach a member. A wildcard bind address is replaced by the member's quorum
+/// host.
 fn client_address(spec: &ServerSpec, secure_port: Option<u16>) -> Option<String> {
     let client = spec.client.as_ref()?;
     let host = match client.host.as_str() {

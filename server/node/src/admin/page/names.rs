@@ -1,8 +1,9 @@
-//! Names that people know: those of the ensemble and of its pods, where servers run in Kubernetes.
+//! Derives display names for the ensemble and its pods from Kubernetes DNS names.
 
 use zk_wire::membership::Membership;
 
-/// The name of the ensemble: that of its object, if the operator made it, and else `quorate.ensembleId`.
+/// Returns the ensemble's display name: the `ZkEnsemble` name if all hosts follow the operator's naming scheme,
+/// otherwise `quorate.ensembleId`.
 pub(super) fn of_ensemble(config: Option<&Membership>, id: Option<&str>) -> Option<String> {
     let servers = config.iter().flat_map(|config| config.servers.values());
     let mut objects = servers.map(|spec| object(&spec.host));
@@ -11,14 +12,15 @@ pub(super) fn of_ensemble(config: Option<&Membership>, id: Option<&str>) -> Opti
     object.or(id).map(str::to_owned)
 }
 
-/// `demo` of `demo-voter-0.demo-peers.default.svc.cluster.local`.
+/// Extracts the `ZkEnsemble` name from a pod's DNS name: `demo` from
+/// `demo-voter-0.demo-peers.default.svc.cluster.local`.
 fn object(host: &str) -> Option<&str> {
     let (pod, service) = pod_and_service(host)?;
     let name = service.strip_suffix("-peers")?;
     pod.strip_prefix(name)?.starts_with('-').then_some(name)
 }
 
-/// The pod behind a host, if it is one.
+/// Returns the pod name if `host` has the form `POD.SERVICE.NAMESPACE.svc[.DOMAIN]`.
 pub(super) fn pod(host: &str) -> Option<&str> {
     pod_and_service(host).map(|(pod, _)| pod)
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/overview`: everything that the page shows at once, but the tree.
+//! `GET /v1/overview`: all data of the web UI except the znode tree, in one JSON document.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,28 +20,28 @@ use crate::context::ServerContext;
 use crate::net::client_port::Client;
 use crate::observability::history::{Election, FsyncMinute, SlowFsync};
 
-/// An overview is made anew after this long; however many ask, it costs no more.
+/// Lifetime of the cached overview. Caching keeps the cost independent of the number of viewers.
 const FRESH: Duration = Duration::from_millis(500);
 
-/// The answer.
+/// The response body of `GET /v1/overview`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Overview {
-    /// When it was made, epoch ms of this server.
+    /// Creation time of the overview by this server's clock, in Unix milliseconds.
     at_ms: i64,
-    /// Of the ensemble.
+    /// The display name of the ensemble.
     name: Option<String>,
-    /// `None`: of a server alone.
+    /// The ensemble's health; `None` for a standalone server.
     health: Option<Health>,
-    /// As `/v1/status`.
+    /// The same document that `/v1/status` returns.
     status: StatusPage,
-    /// Where this server is, if somebody wrote that down.
+    /// This server's zone, if one is configured.
     zone: Option<String>,
-    /// For how long it has had its role, ms.
+    /// Time since this server entered its current role, in ms.
     role_ms: u64,
-    /// The members; none of a server alone.
+    /// The ensemble's members; empty for a standalone server.
     members: Vec<Member>,
-    /// Newest first.
+    /// Recent elections, newest first.
     elections: Vec<Election>,
     fsync: Fsync,
     #[serde(rename = "talkers")]
@@ -49,7 +49,7 @@ struct Overview {
     limits: Vec<Limit>,
 }
 
-/// Flushes of the transaction log.
+/// Statistics on the fsync latency of the transaction log.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Fsync {
@@ -58,38 +58,38 @@ struct Fsync {
     p99_ms: u64,
     p999_ms: u64,
     max_ms: u64,
-    /// Longer ones are slow (`fsync.warningthresholdms`).
+    /// The threshold from which an fsync counts as slow (`fsync.warningthresholdms`).
     slow_ms: u64,
-    /// How many were slow.
+    /// Total number of slow fsyncs.
     slow_count: u64,
-    /// The last slow ones, newest first.
+    /// The most recent slow fsyncs, newest first.
     slow: Vec<SlowFsync>,
-    /// The slowest of each minute, newest first.
+    /// The slowest fsync of each recent minute, newest first.
     minutes: Vec<FsyncMinute>,
 }
 
-/// A limit, how near it is, and how often it was reached.
+/// A configured limit with its current usage and the number of times it was hit.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Limit {
-    /// Key of the configuration.
+    /// The configuration key that sets the limit.
     key: &'static str,
-    /// What is limited.
+    /// A human-readable description of the limited resource.
     what: &'static str,
-    /// How much there is now; `None`: it is no amount.
+    /// The current usage; `None` if it is not measured for this limit.
     used: Option<u64>,
-    /// `None`: no limit.
+    /// The value of the limit; `None` if unlimited.
     max: Option<u64>,
-    /// How often something was refused or had to wait; `None`: not counted.
+    /// Number of times that the limit rejected or delayed something; `None` if this is not counted.
     reached: Option<u64>,
 }
 
-/// The last overview and when it was made, since the process began.
+/// Caches the last serialized overview, with the process uptime at which it was built.
 #[derive(Debug, Default)]
 pub(super) struct Overviews(Mutex<Option<(Duration, Arc<str>)>>);
 
 impl Overviews {
-    /// An overview as JSON that is not older than half a second.
+    /// Returns the overview as JSON, rebuilding it if the cached copy has expired.
     pub(super) fn current(&self, context: &ServerContext) -> Arc<str> {
         let now = context.clock.elapsed();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -98,7 +98,7 @@ impl Overviews {
         {
             return text.clone();
         }
-        // Its parts have no maps with keys that are no texts, which alone JSON cannot have.
+        // Serialization cannot fail: the overview contains no map with non-string keys.
         let text = serde_json::to_string(&overview(context)).unwrap_or_default();
         let text: Arc<str> = text.into();
         *last = Some((now, text.clone()));
@@ -106,7 +106,7 @@ impl Overviews {
     }
 }
 
-/// Handles the request.
+/// Handles `GET /v1/overview` from the cache.
 pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "application/json")];
     let text = shared.overviews.current(shared.context());
@@ -161,7 +161,7 @@ fn members(context: &ServerContext) -> Vec<Member> {
     view.members()
 }
 
-/// The port of TLS, where clients have no other.
+/// Returns the TLS client port if it is the only client port, that is, if the plaintext port is disabled.
 fn secure_port(context: &ServerContext) -> Option<u16> {
     let settings = &context.settings;
     let tls = settings

@@ -1,4 +1,4 @@
-//! `GET /v1/overview/stream`: the overview again and again, as server-sent events.
+//! `GET /v1/overview/stream`: sends the overview once per second as server-sent events.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,25 +15,25 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 use super::Shared;
 use crate::admin::failure::failure;
 
-/// Streams at once; whoever comes later asks for single overviews.
+/// Maximum number of concurrent event streams. Further clients get 503 and must poll `/v1/overview`.
 const STREAMS_MAX: usize = 16;
 
-/// Between two overviews.
+/// Interval between two overview events.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A stream ends after this long, and its reader comes again: so a place does not stay with a reader that
-/// is gone without a word, and a login that is no good any more counts no longer.
+/// Maximum lifetime of an event stream, after which the client reconnects. This frees the permits of clients that
+/// vanished silently, and forces logins to be checked again.
 const DURATION_MAX: Duration = Duration::from_secs(300);
 
-/// Room for streams.
+/// The semaphore that limits concurrent event streams.
 pub(super) type Places = Arc<Semaphore>;
 
-/// All of it.
+/// Creates the semaphore with `STREAMS_MAX` permits.
 pub(super) fn places() -> Places {
     Arc::new(Semaphore::new(STREAMS_MAX))
 }
 
-/// Handles the request.
+/// Handles `GET /v1/overview/stream`, or responds with 503 if too many streams are open.
 pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response {
     let Ok(place) = shared.streams.clone().try_acquire_owned() else {
         let why = format!(
@@ -43,7 +43,7 @@ pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     };
     let (sender, receiver) = mpsc::channel(1);
-    // The task and not the stream has the place: a reader that does not read would keep that.
+    // A separate task owns the permit. If the response stream owned it, a stalled client would hold it forever.
     tokio::spawn(feed(shared, sender, place));
     let events = stream::unfold(receiver, async |mut receiver| {
         let text: Arc<str> = receiver.recv().await?;
@@ -53,7 +53,7 @@ pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response
     Sse::new(events).into_response()
 }
 
-/// Hands out overviews until nobody reads them, or the time is over.
+/// Sends overviews until the client disconnects or the stream reaches its maximum lifetime.
 async fn feed(shared: Arc<Shared>, sender: mpsc::Sender<Arc<str>>, place: OwnedSemaphorePermit) {
     let end = Instant::now() + DURATION_MAX;
     let mut ticks = interval(PAUSE);

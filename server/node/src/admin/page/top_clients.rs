@@ -1,4 +1,4 @@
-//! The client connections that there is most of: packets, requests that wait, time.
+//! Ranks client connections by packets, outstanding requests and latency for the web UI.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -8,30 +8,28 @@ use serde::Serialize;
 
 use crate::net::client_port::Client;
 
-/// Connections in each list.
+/// Maximum number of connections in each ranking.
 const LIST_MAX: usize = 10;
 
-/// One connection.
+/// The statistics of one client connection in a ranking.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClient {
-    /// Address and port.
+    /// The client's IP address and port.
     address: String,
-    /// Whether it is encrypted.
+    /// Whether the connection uses TLS.
     secure: bool,
-    /// Hexadecimal; `None` before there is one.
+    /// The session id in hexadecimal; `None` until a session is established.
     session: Option<String>,
-    /// Packets from the client.
+    /// Number of packets received from the client.
     received: u64,
-    /// Packets to it.
+    /// Number of packets sent to the client.
     sent: u64,
-    /// Requests without an answer.
+    /// Number of requests that await a reply.
     outstanding: u64,
-    /// What was answered last.
+    /// The operation of the most recently answered request.
     last_operation: &'static str,
-    /// Mean, ms.
     avg_latency_ms: u64,
-    /// Longest, ms.
     max_latency_ms: u64,
 }
 
@@ -56,20 +54,20 @@ impl TopClient {
     }
 }
 
-/// Those at the top, in each of three orders.
+/// The top client connections in each of three rankings.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClients {
-    /// Most packets in both directions first.
+    /// Connections sorted by packets sent plus received, descending.
     by_packets: Vec<TopClient>,
-    /// Most requests without an answer first.
+    /// Connections sorted by outstanding requests, descending.
     by_outstanding: Vec<TopClient>,
-    /// The longest mean latency first.
+    /// Connections sorted by mean latency, descending.
     by_latency: Vec<TopClient>,
 }
 
 impl TopClients {
-    /// Of real connections: those of the page itself have no port.
+    /// Ranks the network connections. In-process connections, such as the web UI's own, have port 0 and are skipped.
     pub(super) fn of(clients: &[impl AsRef<Client>]) -> Self {
         let all = clients.iter().map(AsRef::as_ref);
         let real = all.filter(|client| client.address.port() != 0);
@@ -90,7 +88,7 @@ impl TopClients {
     }
 }
 
-/// Connections of the address that has most.
+/// Returns the largest number of connections that come from a single IP address.
 pub(super) fn most_of_one_address(clients: &[impl AsRef<Client>]) -> u64 {
     let mut counts: HashMap<IpAddr, u64> = HashMap::new();
     for client in clients {

@@ -1,4 +1,4 @@
-//! `GET /v1/znodes?path=PATH&after=NAME`: one znode with a part of its children's names, read only.
+//! `GET /v1/znodes?path=PATH&after=NAME`: a read-only view of one znode, with a paginated list of its children.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,32 +19,32 @@ use crate::admin::failure::failure;
 use crate::net::client_port::{Hidden, Znode, ZnodeError, read_znode};
 use zk_wire::data::perms::letters;
 
-/// Names of children in one answer.
+/// Maximum number of child names per response.
 const NAMES_MAX: usize = 200;
 
-/// Data in an answer, bytes; what follows is cut.
+/// Maximum number of data bytes per response. Longer znode data is truncated.
 const DATA_LEN_MAX: usize = 64 * 1024;
 
-/// Znodes that are read at once; each costs a session.
+/// Maximum number of concurrent znode reads. Each read opens a session.
 const VISITS_MAX: usize = 4;
 
-/// Room for reading znodes.
+/// The semaphore that limits concurrent znode reads.
 pub(super) type Places = Semaphore;
 
-/// All of it.
+/// Creates the semaphore with `READS_MAX` permits.
 pub(super) fn places() -> Places {
     Semaphore::new(VISITS_MAX)
 }
 
-/// What is asked.
+/// Query parameters of `GET /v1/znodes`.
 #[derive(Debug, Deserialize)]
 pub(in crate::admin) struct Asked {
     path: String,
-    /// The name after which the list of children begins.
+    /// Pagination cursor: list only the children whose names sort after this name.
     after: Option<String>,
 }
 
-/// The answer.
+/// The response body of `GET /v1/znodes`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ZnodePage {
@@ -55,7 +55,7 @@ struct ZnodePage {
     children: Part<ChildrenPage>,
 }
 
-/// A part, or why it is not shown.
+/// One section of the znode response (data, ACL or children), or the reason why that section is hidden.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 enum Part<T> {
@@ -74,21 +74,21 @@ struct StatPage {
     version: i32,
     cversion: i32,
     aversion: i32,
-    /// Session, hexadecimal; `None`: it is no ephemeral.
+    /// The owning session id in hexadecimal; `None` if the znode is not ephemeral.
     ephemeral_owner: Option<String>,
     data_length: i32,
     num_children: i32,
 }
 
-/// Data; `None` in both: null.
+/// A znode's data as text or as hexadecimal. Both fields are `None` if the data is null.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct DataPage {
-    /// Where they are text.
+    /// The data as a string, if it is printable UTF-8.
     text: Option<String>,
-    /// Where they are not: hexadecimal.
+    /// The data in hexadecimal, if it is not printable UTF-8.
     hex: Option<String>,
-    /// Whether there is more than is shown.
+    /// Whether the data was truncated to `DATA_LEN_MAX` bytes.
     cut: bool,
 }
 
@@ -97,7 +97,7 @@ struct DataPage {
 struct AclPage {
     scheme: String,
     id: String,
-    /// Of `cdrwa`.
+    /// The permissions as a subset of the letters `cdrwa`.
     perms: String,
 }
 
@@ -105,13 +105,13 @@ struct AclPage {
 #[serde(rename_all = "camelCase")]
 struct ChildrenPage {
     names: Vec<String>,
-    /// How many there are in all.
+    /// Total number of children across all pages.
     total: usize,
-    /// Whether there are more behind these.
+    /// Whether more children follow this page.
     more: bool,
 }
 
-/// Handles the request.
+/// Handles `GET /v1/znodes`: reads the znode through an in-process session that has the caller's identities.
 pub(in crate::admin) async fn get(
     State(shared): State<Arc<Shared>>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
@@ -126,7 +126,7 @@ pub(in crate::admin) async fn get(
         let why = format!("{VISITS_MAX} znodes are being read, which is the maximum; try again");
         return failure(StatusCode::TOO_MANY_REQUESTS, why);
     };
-    // ACLs may name addresses: whoever asks has their own, and not that of this server.
+    // Use the caller's IP address, not this server's, so that `ip` ACLs are checked against the caller.
     let address = SocketAddr::new(from.ip().to_canonical(), 0);
     match read_znode(&shared.clients, address, identities, &asked.path).await {
         Ok(znode) => Json(page(asked, znode)).into_response(),
@@ -204,7 +204,8 @@ fn data_page(data: Option<&[u8]>) -> DataPage {
     }
 }
 
-/// `None`: it is no text. A cut may have left a part of the last character.
+/// Decodes printable UTF-8, or returns `None` for binary data. If the data was truncated (`cut`), an incomplete last
+/// character is dropped.
 fn as_text(bytes: &[u8], cut: bool) -> Option<&str> {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => text,
@@ -225,7 +226,7 @@ fn acl_page(entry: Acl) -> AclPage {
     }
 }
 
-/// The names behind `after`, of a sorted list.
+/// Returns the page of the sorted `names` that follows the cursor `after`.
 fn children_page(names: Vec<String>, after: Option<&str>) -> ChildrenPage {
     let total = names.len();
     let first = after.map_or(0, |after| {
@@ -259,7 +260,7 @@ mod tests {
             (third.names.len(), third.total, third.more),
             (50, 450, false)
         );
-        // The name may have gone in the meantime.
+        // The cursor may name a child that has since been deleted.
         let between = children_page(all, Some("n-4485"));
         assert_eq!(between.names, ["n-449"]);
     }
@@ -284,7 +285,7 @@ mod tests {
         let page = data_page(Some(&long));
         assert!(page.cut && page.hex.is_none());
         assert_eq!(page.text.map(|t| t.len()), Some(DATA_LEN_MAX - 1));
-        // The same bytes without more behind them are no text.
+        // Data that ends in an incomplete character without having been truncated is not text.
         assert_eq!(data_page(long.get(..DATA_LEN_MAX)).text, None);
     }
 

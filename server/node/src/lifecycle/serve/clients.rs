@@ -1,4 +1,4 @@
-//! The ports for clients.
+//! Opens the client ports, and rebinds the main client port when a reconfiguration changes its address.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,21 +15,22 @@ use crate::net::client_port::{self, ClientPort, Speaks};
 use crate::net::listen::listen;
 use crate::net::tls::{Listener, TlsAcceptor};
 
-/// Between attempts to open the client port at a new address.
+/// Interval between attempts to bind the client port to a new address.
 const REBIND_PAUSE: Duration = Duration::from_secs(1);
 
-/// The ports for clients.
+/// The client listeners that are bound but not yet accepting connections.
 pub(super) struct ClientListeners {
-    /// What the port speaks that moves with the members; `None` where it stays closed.
+    /// The protocols of the main client port, whose address follows the membership; `None` if that port is disabled.
     plain: Option<Speaks>,
-    /// That port, where it is open from the start.
+    /// The listener of the main client port, if its address is known at startup.
     listener: Option<TcpListener>,
-    /// The others.
+    /// The listeners whose address never changes, such as `secureClientPort`.
     fixed: Vec<(TcpListener, Speaks)>,
 }
 
 impl ClientListeners {
-    /// Accepts clients. `at` is the address that the members give this server; `None`: there are no members.
+    /// Starts accepting clients. `at` provides this server's client address from the membership, and is `None` for a
+    /// standalone server.
     pub(super) fn serve(
         mut self,
         port: &Arc<ClientPort>,
@@ -52,7 +53,7 @@ impl ClientListeners {
     }
 }
 
-/// Opens the ports for clients and reads the keys for them.
+/// Binds the client ports and loads their TLS keys.
 pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners, ServeError> {
     let settings = &context.settings;
     let (mut plain, mut with) = (Speaks::Plain, "");
@@ -92,7 +93,8 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
     })
 }
 
-/// Serves clients where the members say, from `listener` on; connections that are there stay.
+/// Accepts clients on `listener`, and rebinds whenever the membership changes the address. Existing connections stay
+/// open.
 async fn follow_client_address(
     port: Arc<ClientPort>,
     speaks: Speaks,

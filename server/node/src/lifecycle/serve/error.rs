@@ -1,4 +1,4 @@
-//! Why a server does not start, and its exit code.
+//! Startup errors of the server, and their exit codes.
 
 use thiserror::Error;
 
@@ -8,40 +8,40 @@ use crate::lifecycle::shutdown::exit_code;
 use crate::net::tls::StoreError;
 use crate::observability::telemetry::TelemetryError;
 
-/// Why a server does not start, or ended.
+/// An error that prevents the server from starting or restarting.
 #[derive(Debug, Error)]
 pub enum ServeError {
-    /// The configuration or the identity of the data directory.
+    /// The configuration is invalid, or does not match the identity stored in the data directory.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The content of the data directory.
+    /// The data directory cannot be locked or recovered.
     #[error("{0}")]
     Storage(#[from] disk::OpenError),
-    /// The client port.
+    /// A client port cannot be bound.
     #[error("client port: {0}")]
     ClientPort(std::io::Error),
-    /// The audit log, traces.
+    /// The audit log or the trace exporter cannot be started.
     #[error(transparent)]
     Telemetry(#[from] TelemetryError),
-    /// Keys and certificates.
+    /// TLS keys or certificates cannot be loaded.
     #[error("TLS: {0}")]
     Tls(#[from] StoreError),
-    /// The admin port of a server alone.
+    /// A standalone server cannot bind its admin port. An ensemble member continues without the port instead.
     #[error(
         "admin port: {0}; set admin.serverPort to use another port, or admin.enableServer=false to close \
              it"
     )]
     AdminPort(std::io::Error),
-    /// The port of the metrics provider.
+    /// The metrics provider's port cannot be bound.
     #[error("metrics port: {0}; set metricsProvider.httpPort to use another port")]
     MetricsPort(std::io::Error),
-    /// Threads or signals.
+    /// An OS operation failed, such as spawning a thread or installing a signal handler.
     #[error("{0}")]
     System(#[from] std::io::Error),
 }
 
 impl ServeError {
-    /// Apache's exit code for it.
+    /// Returns the exit code that Apache ZooKeeper uses for this kind of error.
     #[must_use]
     pub fn exit_code(&self) -> i32 {
         match self {

@@ -1,4 +1,4 @@
-//! The admin port and the metrics port.
+//! Starts the HTTP listeners: the admin port and the metrics port.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::net::client_port::ClientPort;
 use crate::net::listen::listen;
 use crate::net::tls::Listener;
 
-/// Opens and serves both.
+/// Binds the admin port and the metrics port, if they are enabled, and spawns their accept loops.
 pub(super) async fn serve(port: &Arc<ClientPort>) -> Result<(), ServeError> {
     let context = &port.context;
     if let Some(listener) = open_admin(context).await? {
@@ -38,7 +38,7 @@ async fn open_admin(context: &Arc<ServerContext>) -> Result<Option<TcpListener>,
         );
     }
     if let Some(keys) = &admin.keys {
-        // They are the keys for other servers.
+        // The admin port uses the quorum TLS keys, so its certificate is tracked as the quorum certificate.
         let contexts = open_tls(context, keys, Listener::Quorum)?;
         let (subject, ends) = contexts.own_certificate();
         info!("admin port: HTTPS uses the certificate {subject}, valid until {ends}");
@@ -54,7 +54,8 @@ async fn open_admin(context: &Arc<ServerContext>) -> Result<Option<TcpListener>,
     }
 }
 
-/// The listener of Prometheus's provider, beside the page of the admin port.
+/// Binds the separate metrics port if the Prometheus provider is configured. The admin port serves `/metrics` in any
+/// case.
 async fn open_metrics(context: &ServerContext) -> Result<Option<TcpListener>, ServeError> {
     match &context.settings.metrics {
         MetricsProvider::Prometheus { bind } => {

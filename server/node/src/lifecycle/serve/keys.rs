@@ -1,4 +1,4 @@
-//! Keys and certificates of the ports.
+//! Loads the TLS keys and certificates of a listener.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::config::TlsSettings;
 use crate::context::ServerContext;
 use crate::net::tls::{self, Contexts, Listener};
 
-/// Reads keys and certificates, which are renewed from here on.
+/// Loads the TLS keys and certificates, and spawns a task that reloads them on change if reloading is enabled.
 pub(super) fn open_tls(
     context: &Arc<ServerContext>,
     keys: &TlsSettings,

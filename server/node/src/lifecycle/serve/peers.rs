@@ -1,4 +1,4 @@
-//! The ports between servers.
+//! Sets up the server-to-server ports: election, quorum and observer master.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::net::quorum_port::{self, LeaderPort, LeaderSide, LearnerSide};
 use crate::net::tls::{Listener, PeerSecurity};
 use crate::observability::metrics::Limit;
 
-/// Reads the keys for connections between servers.
+/// Loads the TLS keys for server-to-server connections, if quorum TLS is configured.
 pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, ServeError> {
     let settings = &context.settings;
     let (Some(tls), Mode::Ensemble { .. }) = (&settings.peer_tls, &settings.mode) else {
@@ -41,7 +41,7 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
             .cloned()
     });
     let places = own_line.iter().flat_map(ServerSpec::election_places);
-    // The line of the server itself may have a wildcard address, which nobody dials.
+    // Skip wildcard addresses in this server's own line: no peer dials them, so the certificate need not cover them.
     let hosts = places.filter(|place| !matches!(bind(&place.host, 0), BindAddress::All(_)));
     let hosts = hosts
         .map(|place| quorate_dns::certified(&place.host).to_owned())
@@ -51,7 +51,7 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
     Ok(security)
 }
 
-/// The ports of a member; `None`: there are no members.
+/// Builds the server-to-server ports of an ensemble member. Returns `None` for a standalone server.
 pub(super) fn ports(
     context: &Arc<ServerContext>,
     runtime: &Handle,
@@ -61,7 +61,7 @@ pub(super) fn ports(
     let settings = &context.settings;
     let (sid, configs) = members::at_start(settings)?;
     let door = |name| Door::new(name, Limit::PeerConnections, context.metrics.limits.clone());
-    // Its line is in no list while it joins.
+    // A joining member is not in any config yet, so its own `server.N` line comes from the settings.
     let joining = settings.joining.as_ref();
     let auth = PeerAuth::new(context.clone());
     let election = ElectionSettings {
@@ -131,9 +131,11 @@ pub(super) fn ports(
     })
 }
 
-/// Keeps the election port where the members say that it is.
+/// Spawns the election listener, which rebinds whenever the membership changes its address. A bind failure terminates
+/// the process.
 pub(super) fn open_election_port(settings: &Settings, ports: &PeerPorts) {
-    // Whoever connects to this address takes it for the voter.
+    // During a migration, keep the port closed until this server has the vote: peers treat any listener at this address
+    // as the voter.
     if settings.migration.as_ref().is_some_and(|m| !m.votes) {
         return;
     }
