@@ -1,7 +1,7 @@
-//! What an audit log is made of: who asked for what, and what came of it.
+//! Entries of the audit log: which client requested which operation, and the result.
 //!
-//! The same things are logged as by Apache ZooKeeper 3.9: a write by the server that its client is connected to,
-//! when it is answered, and ephemerals that go with their session by every server.
+//! Quorate audits the same events as Apache ZooKeeper 3.9. A write is logged by the server that its client is connected
+//! to, when the reply is sent. Ephemeral nodes that are deleted with their session are logged by every server.
 
 use bytes::Bytes;
 use zk_wire::SessionId;
@@ -12,42 +12,42 @@ use crate::db::TxnOutcome;
 /// One entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Audited {
-    /// A client asked for a write.
+    /// A client requested a write.
     Write {
-        /// The client that asked.
+        /// The client that sent the request.
         who: Asker,
-        /// The operation.
+        /// The opcode of the request.
         op: OpCode,
-        /// Its body, as the client sent it.
+        /// The encoded request body, as the client sent it.
         body: Bytes,
-        /// What came of it; `None`: the connection closed before that was known.
+        /// The result of the write; `None` if the connection closed before the result was known.
         outcome: Option<TxnOutcome>,
     },
-    /// A client said who it is.
+    /// A client attempted to authenticate.
     Login {
-        /// Who asks; its names are those that it proved.
+        /// The client, with the user names that it has authenticated as.
         who: Asker,
-        /// How, as the client says it; `None`: it does not.
+        /// The authentication scheme that the client named; `None` if it named none.
         scheme: Option<String>,
-        /// Whether it proved it.
+        /// Whether authentication succeeded.
         proven: bool,
     },
-    /// An ephemeral went with its session.
+    /// An ephemeral node was deleted because its session ended.
     EphemeralGone {
-        /// The session that owned it.
+        /// The session that owned the node.
         session: SessionId,
         /// Path of the node.
         path: String,
     },
 }
 
-/// Who asks.
+/// The client to which an audit entry is attributed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asker {
-    /// Its session.
+    /// The client's session.
     pub session: SessionId,
-    /// Its names, with commas between them; empty: none.
+    /// The client's authenticated user names, comma-separated; empty if there are none.
     pub users: String,
-    /// Its address, without the port.
+    /// The client's IP address, without the port.
     pub ip: String,
 }

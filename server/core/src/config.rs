@@ -1,4 +1,4 @@
-//! Settings of a member, already checked by the shell.
+//! Settings of the core. The shell (the real server or the simulator) has already validated them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,83 +7,86 @@ use zk_wire::membership::{Membership, Role};
 
 use crate::bugs::Bugs;
 
-/// Settings of one member; units are in the names.
+/// The settings of one server.
 #[derive(Debug, Clone)]
 pub struct PeerConfig {
-    /// Own id; 1 in standalone mode, where it only marks session ids.
+    /// This server's id. In standalone mode it is 1 and is only used in session ids.
     pub sid: Sid,
-    /// The ensemble; `None` runs standalone.
+    /// The members of the ensemble; `None` in standalone mode.
     pub membership: Option<Membership>,
-    /// The config that was proposed last, when it was found to be newer.
+    /// The last proposed config found at startup, if it is newer than `membership`.
     pub proposed: Option<Membership>,
-    /// `membership` does not have this server: as what it comes. Who is to get a vote follows without one
-    /// until a config has it, and while it may have lost its history it supports nobody, whatever others
-    /// know of it; an observer observes.
+    /// The role in which this server joins, if `membership` does not list it.
+    ///
+    /// A joining participant follows without a vote until a config includes it. While its history may be lost it
+    /// supports no candidate, even if other servers already count it as a voter. A joining observer simply observes.
     pub joining: Option<Role>,
-    /// `tickTime`, ms: the unit of the limits and of session buckets.
+    /// `tickTime` in ms: the unit of `initLimit`, `syncLimit` and the session expiry buckets.
     pub tick_ms: u64,
-    /// `initLimit`, ticks: connecting and synchronizing.
+    /// `initLimit` in ticks: the timeout for a learner to connect to the leader and synchronize.
     pub init_limit: u64,
-    /// `syncLimit`, ticks: silence between leader and learner.
+    /// `syncLimit` in ticks: the maximum silence between leader and learner.
     pub sync_limit: u64,
-    /// `quorate.heartbeat.timeoutMs`: silence between leader and learner where both are ours, as far as that is
-    /// less than `sync_limit`. 0: no heartbeats, and `sync_limit` alone counts.
+    /// `quorate.heartbeat.timeoutMs`: the maximum silence between leader and learner if both run Quorate, capped at
+    /// `sync_limit`. 0 disables heartbeats, so that only `sync_limit` applies.
     pub heartbeat_timeout_ms: u64,
     /// `minSessionTimeout`, ms.
     pub session_timeout_min_ms: i32,
     /// `maxSessionTimeout`, ms.
     pub session_timeout_max_ms: i32,
-    /// `snapCount`: about this many transactions between snapshots.
+    /// `snapCount`: the approximate number of transactions between two snapshots.
     pub snap_count: u64,
-    /// Bytes of transactions between snapshots, about.
+    /// The approximate maximum of bytes logged between two snapshots.
     pub snap_bytes: u64,
-    /// How much of the committed log is kept in memory for learners.
+    /// Limits on the recent transactions that are kept in memory to synchronize learners.
     pub history: HistoryLimits,
-    /// Differs at each start. Spreads the snapshots of different members, and identifies this process to its leader.
+    /// A value that differs at each start. It staggers the members' snapshots and identifies this process to its
+    /// leader.
     pub seed: u64,
-    /// Who may do what.
+    /// Authentication and authorization settings.
     pub auth: AuthSettings,
-    /// Local sessions and read-only mode.
+    /// Settings for local sessions and read-only mode.
     pub sessions: SessionKinds,
-    /// Containers, TTL nodes, quotas.
+    /// Settings for container nodes, TTL nodes and quotas.
     pub kinds: NodeKinds,
-    /// Counter of the zxid from which on a new epoch is begun.
+    /// The zxid counter at which the leader starts a new epoch, before the counter overflows.
     pub roll_over_at: u32,
-    /// `observerMasterPort` is set: followers serve observers, and observers follow followers.
+    /// Whether `observerMasterPort` is set, so that observers connect to followers instead of the leader.
     pub observer_masters: bool,
-    /// Whether to take part in transferring the leadership without an election.
+    /// Whether this server takes part in leadership transfers that skip the election.
     pub transfer: bool,
-    /// Behaves towards other servers like Apache's: no session packets, and no quorum round trip for their syncs.
-    /// Only tests set this.
+    /// Makes this server behave towards its peers like Apache ZooKeeper: no Quorate session packets, and no quorum
+    /// round trip for their `sync` requests. Only tests set this.
     pub like_apache: bool,
-    /// What clients may leave here while there is no leader.
+    /// Limits on client connections that are suspended while there is no leader.
     pub hold: HoldSettings,
-    /// What they may leave here at any time.
+    /// Limits on the resources that clients can consume on this server.
     pub limits: ClientLimits,
-    /// Changes of the membership while it runs.
+    /// Settings for dynamic reconfiguration.
     pub reconfig: ReconfigSettings,
-    /// Whether [`crate::audit::Audited`] is reported.
+    /// Whether the core emits [`crate::audit::AuditEntry`] events.
     pub audit: bool,
-    /// Known mistakes to make; none outside of the simulator.
+    /// Deliberate bugs to inject; empty outside of the simulator.
     pub bugs: Bugs,
 }
 
-/// A disk that completes no operation for this long is stalled, ms: half of `syncLimit`. A standalone
-/// server needs no `syncLimit`, and takes the usual 5 ticks then.
+/// Returns the time in ms after which a busy disk that completes no operation counts as stalled: half of `syncLimit`. A
+/// standalone server may have no `syncLimit`; the usual 5 ticks are assumed then.
 #[must_use]
 pub fn disk_stall_ms(tick_ms: u64, sync_limit: u64) -> u64 {
     tick_ms * if sync_limit == 0 { 5 } else { sync_limit } / 2
 }
 
-/// The least that can be asked for of applied transactions in memory (`commitLogCount`).
+/// The minimum of `commitLogCount`, the number of recent transactions kept in memory.
 pub const COMMITTED_LOG_LEN: usize = 500;
 
-/// How much of the committed log is kept in memory: who lacks more gets it from the disk.
+/// Limits on the recent transactions kept in memory. A learner that is further behind is synchronized from the log on
+/// disk or from a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
-    /// Transactions (`commitLogCount`).
+    /// Maximum number of transactions (`commitLogCount`).
     pub len: usize,
-    /// The memory that they take, bytes.
+    /// Maximum memory of the transactions, in bytes.
     pub bytes: usize,
 }
 
@@ -96,10 +99,10 @@ impl Default for HistoryLimits {
     }
 }
 
-/// Sessions beyond the ordinary ones.
+/// Settings for local sessions and read-only mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SessionKinds {
-    /// `localSessionsEnabled`: new sessions of an ensemble are known to their server only.
+    /// `localSessionsEnabled`: in an ensemble, a new session is known only to the server that created it.
     pub local: bool,
     /// `localSessionsUpgradingEnabled`: a local session that creates an ephemeral becomes global.
     pub local_upgrading: bool,
@@ -107,21 +110,22 @@ pub struct SessionKinds {
     pub read_only_mode: bool,
 }
 
-/// Where a new epoch is begun: the last zxids of one are left for an attempt that fails.
+/// The zxid counter at which a leader starts a new epoch. The remaining zxids are a reserve in case the attempt fails.
 pub const ROLL_OVER_AT: u32 = 0xffff_fff0;
 
-/// `heartbeat_timeout_ms` where nobody says otherwise.
+/// The default of `PeerConfig::heartbeat_timeout_ms`.
 pub const HEARTBEAT_TIMEOUT_MS: u64 = 2000;
 
-/// Bounds of what is held for clients while there is no leader; past them a connection closes.
+/// Limits on connections that are suspended while there is no leader (`quorate.hold.*`). A connection that exceeds one
+/// is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HoldSettings {
-    /// Longest time without a leader, ms; also at most half of the session's time-out. 0: every
-    /// connection closes when a role ends, as with Apache.
+    /// Maximum time that a connection stays suspended, in ms; also capped at half of its session timeout. With 0, all
+    /// connections close when the server loses its leader or quorum, as in Apache ZooKeeper.
     pub time_max_ms: u64,
-    /// Requests of all connections together.
+    /// Maximum number of queued requests, over all connections.
     pub requests_max: u64,
-    /// Bytes of their bodies together.
+    /// Maximum bytes of queued request bodies, over all connections.
     pub bytes_max: u64,
 }
 
@@ -135,20 +139,21 @@ impl Default for HoldSettings {
     }
 }
 
-/// What clients may leave in the memory of this server; what is beyond is refused.
+/// Limits on the memory that clients can consume on this server. Requests beyond a limit are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientLimits {
-    /// Bytes of the answers that one input may give: a connection whose answer is beyond them closes.
+    /// Maximum bytes of replies that one input to the core may produce. A connection whose reply exceeds it is closed.
     pub replies_bytes: u64,
-    /// Bytes that the watches of its connections take together.
+    /// Maximum memory of all watches on this server, in bytes.
     pub watches_bytes: u64,
-    /// Sessions that it knows, those of the whole ensemble, before it takes no new one.
+    /// Maximum number of sessions, global plus local, at which this server refuses new ones.
     pub sessions: u64,
-    /// Bytes of one transaction. Invariant: every member accepts a proposal of this size, and the log a record.
+    /// Maximum size of a transaction in bytes. Invariant: a proposal and a log record of this size are accepted by
+    /// every member.
     pub txn_bytes: u64,
-    /// Bytes of the identities of one connection, which are forwarded with each of its writes.
+    /// Maximum bytes of one connection's identities, which are forwarded to the leader with each of its writes.
     pub identities_bytes: u64,
-    /// Bytes of transactions that may wait for this server's disk.
+    /// Maximum bytes of transactions that may wait for this server's disk.
     pub disk_backlog_bytes: u64,
     /// Limits of one multiRead.
     pub multi_read: MultiReadLimits,
@@ -157,14 +162,15 @@ pub struct ClientLimits {
 /// Beyond these limits, a whole multiRead fails with `BADARGUMENTS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct MultiReadLimits {
-    /// `multiRead.maxOps`.
+    /// `multiRead.maxOps`: the maximum number of operations in one multiRead.
     pub ops: Option<u64>,
-    /// `multiRead.maxResponseBytes`: the data, and each name with 4 bytes more.
+    /// `multiRead.maxResponseBytes`: the maximum size of the results, counting the data, and each child name plus 4
+    /// bytes.
     pub bytes: Option<u64>,
 }
 
 impl Default for ClientLimits {
-    /// None.
+    /// Returns a value that limits nothing.
     fn default() -> Self {
         Self {
             replies_bytes: u64::MAX,
@@ -178,17 +184,18 @@ impl Default for ClientLimits {
     }
 }
 
-/// What reconfig may do.
+/// Settings for dynamic reconfiguration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReconfigSettings {
-    /// `reconfigEnabled`: without it every reconfig is refused, and no config is taken from others.
+    /// `reconfigEnabled`. If false, every reconfig is refused and configs from other servers are ignored.
     pub enabled: bool,
-    /// Whether the first leader gives the config a version of its own, before any reconfig. Servers
-    /// that do not know reconfigurations could not lead from then on.
+    /// Whether the first leader assigns a version to the initial config, before any reconfig. Servers without
+    /// reconfiguration support cannot lead after that.
     pub first_version: bool,
-    /// `standaloneEnabled`: an ensemble has two voters at least, since one server is no ensemble.
+    /// `standaloneEnabled`: an ensemble needs at least two voters, because a single server would run standalone.
     pub standalone_enabled: bool,
-    /// `multiAddress.enabled`: a server may have several addresses, which servers without this cannot read.
+    /// `multiAddress.enabled`: a server may have several addresses. Servers without this setting cannot parse such a
+    /// config.
     pub several_addresses: bool,
 }
 
@@ -203,18 +210,18 @@ impl Default for ReconfigSettings {
     }
 }
 
-/// Nodes beyond the ordinary ones, and quotas.
+/// Settings for container nodes, TTL nodes and quotas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeKinds {
-    /// `extendedTypesEnabled`: TTL nodes.
+    /// `extendedTypesEnabled`: allows TTL nodes.
     pub extended_types: bool,
-    /// `znode.container.checkIntervalMs`.
+    /// `znode.container.checkIntervalMs`: the interval between scans for container and TTL nodes to delete.
     pub container_check_interval_ms: u64,
-    /// `znode.container.maxPerMinute`: rate of deleting containers and TTL nodes.
+    /// `znode.container.maxPerMinute`: the maximum rate at which container and TTL nodes are deleted.
     pub containers_per_minute_max: u64,
-    /// `znode.container.maxNeverUsedIntervalMs`; `None`: a container without a child ever is kept.
+    /// `znode.container.maxNeverUsedIntervalMs`. With `None`, a container that never had a child is never deleted.
     pub container_never_used_max_ms: Option<u64>,
-    /// `enforceQuota`: hard quotas refuse.
+    /// `enforceQuota`: writes that exceed a hard quota are refused.
     pub enforce_quota: bool,
 }
 
@@ -230,7 +237,7 @@ impl Default for NodeKinds {
     }
 }
 
-/// Hash of digest identities (`DigestAuthenticationProvider.digestAlg`).
+/// The hash function for identities of the `digest` scheme (`DigestAuthenticationProvider.digestAlg`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DigestAlgorithm {
     /// SHA-1, the default.
@@ -244,7 +251,7 @@ pub enum DigestAlgorithm {
     Sha512,
 }
 
-/// A password, or the hash of one, that no log shows.
+/// A password or password hash. Its `Debug` output is redacted, to keep it out of logs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -254,49 +261,49 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// What clients are judged by when they say who they are, as far as it may change while a server runs.
+/// The credentials against which clients are authenticated. They can be replaced while the server runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Credentials {
-    /// `DigestAuthenticationProvider.superDigest` and `quorate.operatorDigest`: the digest identities
-    /// that are super.
+    /// `DigestAuthenticationProvider.superDigest` and `quorate.operatorDigest`: the digest identities with superuser
+    /// rights.
     pub super_digests: Vec<Secret>,
-    /// DIGEST-MD5 users and their passwords, from the JAAS file; `None`: SASL is not configured.
+    /// DIGEST-MD5 users and their passwords, from the JAAS file; `None` if SASL is not configured.
     pub sasl_users: Option<BTreeMap<String, Secret>>,
 }
 
 impl Credentials {
-    /// Whether a digest identity, `user:hash`, is super.
+    /// Whether the digest identity (`user:hash`) has superuser rights.
     #[must_use]
     pub fn is_super(&self, identity: &str) -> bool {
         self.super_digests.iter().any(|digest| digest.0 == identity)
     }
 }
 
-/// Who clients can be, and which checks they meet.
+/// Settings for client authentication and ACL checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthSettings {
-    /// Schemes with a provider: `ip`, and those of digest, sasl, x509, ensemble that are enabled.
+    /// The enabled authentication schemes: always `ip`, and optionally `digest`, `sasl`, `x509` and `ensemble`.
     pub schemes: BTreeSet<String>,
-    /// Digests of super, and the users of SASL.
+    /// The superuser digests and the SASL users.
     pub credentials: Credentials,
-    /// `DigestAuthenticationProvider.digestAlg`.
+    /// The hash function for `digest` identities (`DigestAuthenticationProvider.digestAlg`).
     pub digest_algorithm: DigestAlgorithm,
-    /// `enforce.auth.schemes`, or `sasl` for `sessionRequireClientSASLAuth`: a client without an
-    /// identity of one of these gets no further; empty: nothing is enforced.
+    /// `enforce.auth.schemes`, or `sasl` for `sessionRequireClientSASLAuth`: a client must authenticate with one of
+    /// these schemes before it is served. If empty, authentication is optional.
     pub enforced_schemes: BTreeSet<String>,
-    /// `allowSaslFailedClients`: a failed negotiation leaves the connection open.
+    /// `allowSaslFailedClients`: the connection stays open after a failed SASL negotiation.
     pub allow_sasl_failed: bool,
-    /// `superUser` and `superUser.<suffix>`: SASL names that are super.
+    /// `superUser` and `superUser.<suffix>`: the SASL names with superuser rights.
     pub super_users: BTreeSet<String>,
     /// `letAnySaslUserDoX`: an ACL entry of scheme sasl with this id matches every SASL user.
     pub any_sasl_user: Option<String>,
-    /// `X509AuthenticationProvider.superUser`: the subject that is super.
+    /// `X509AuthenticationProvider.superUser`: the certificate subject with superuser rights.
     pub x509_super_user: Option<String>,
-    /// `ensembleAuthName`: comma-separated names that scheme `ensemble` takes.
+    /// `ensembleAuthName`: the comma-separated names that the `ensemble` authentication scheme accepts.
     pub ensemble_name: Option<String>,
     /// `skipACL=yes`: ACLs are not checked.
     pub skip_acl: bool,
-    /// `enableEagerACLCheck`: writes are checked where they come in, before they are proposed.
+    /// `enableEagerACLCheck`: the server that receives a write checks its ACLs before passing it to the leader.
     pub eager_acl_check: bool,
 }
 

@@ -1,10 +1,10 @@
 //! The replicated state: the znode tree and the session table.
 //!
-//! Changed only by [`Database::apply`], in zxid order; everything else reads. Recovery, a snapshot
-//! from the leader and live traffic all go through it, so that every member computes the same.
+//! Transactions change the state through [`Database::apply`], in zxid order. Log replay, synchronization and live
+//! traffic all use that function, so every member computes the same state.
 //!
-//! A clone is the state of one moment and costs nothing: both have the same memory until one of them changes.
-//! Snapshots are made from clones, by whoever has the time.
+//! Cloning a [`Database`] is cheap: the clone shares memory with the original, copy-on-write, and does not see later
+//! changes. Snapshots are serialized from clones, outside of the core's lock. `db/tree.rs` explains the data structure.
 
 mod acl;
 mod apply;
@@ -50,19 +50,19 @@ use paged::PagedMap;
 use quota::QuotaPaths;
 use tree::Tree;
 
-/// The node that shows the membership.
+/// Path of the znode that exposes the ensemble's membership to clients.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// Nodes that every tree has and nobody may delete.
+/// Znodes that exist in every tree and cannot be deleted.
 pub(crate) const BUILT_IN: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH];
 
-/// Tree, sessions and the zxid up to which they are applied.
+/// The znode tree and the session table, as of the last applied zxid.
 #[derive(Debug, Clone)]
 pub struct Database {
     tree: Tree,
     acls: AclTable,
     owners: Owners,
-    /// Containers and nodes with a time to live.
+    /// The paths of all container and TTL nodes, as a set.
     containers_and_ttls: PagedMap,
     quotas: QuotaPaths,
     digest: u64,
@@ -77,7 +77,7 @@ impl Default for Database {
 }
 
 impl Database {
-    /// A tree of the built-in nodes only, nothing applied.
+    /// Creates a database that has only the built-in znodes.
     #[must_use]
     pub fn new() -> Self {
         let mut db = Self::bare();
@@ -106,13 +106,13 @@ impl Database {
         }
     }
 
-    /// The last transaction in this state.
+    /// The zxid that this state reflects: that of the last applied transaction, or of the start of a later epoch.
     #[must_use]
     pub fn last_applied(&self) -> Zxid {
         self.last_applied
     }
 
-    /// Declares that an epoch begins: the state is that of `zxid`, which has no transaction.
+    /// Advances `last_applied` to `zxid`, the first zxid of a new epoch, which has no transaction.
     pub(crate) fn begin_epoch(&mut self, zxid: Zxid) {
         self.last_applied = self.last_applied.max(zxid);
     }
@@ -123,7 +123,7 @@ impl Database {
         self.digest
     }
 
-    /// The node at `path`; the empty path is the root too.
+    /// Returns the znode at `path`. Both `""` and `"/"` name the root.
     pub(crate) fn node(&self, path: &str) -> Option<Node<'_>> {
         self.tree.node(path)
     }
@@ -133,32 +133,33 @@ impl Database {
         self.tree.children(path)
     }
 
-    /// The lengths of those names.
+    /// Lengths of the names of the children of `path`, without allocating the names.
     pub(crate) fn child_name_lens(&self, path: &str) -> impl Iterator<Item = usize> {
         self.tree.child_name_lens(path)
     }
 
-    /// Number of nodes below `path`.
+    /// Number of descendants of `path`, at any depth.
     pub(crate) fn descendants(&self, path: &str) -> u64 {
         self.tree.count_below(path)
     }
 
-    /// ACL of a node; `None`: open to everyone.
+    /// Returns the ACL of `node`; `None` means open to everyone.
     pub(crate) fn acl_of(&self, node: &Node<'_>) -> AclList {
         self.acls.list(node.head.acl_id)
     }
 
-    /// The same without counting a reference, which threads that read at once would all write to.
+    /// Borrows the ACL of `node`. Unlike `acl_of` it leaves the reference count alone, on which concurrent readers
+    /// would contend.
     pub(crate) fn acl_in_place(&self, node: &Node<'_>) -> Option<&[Acl]> {
         self.acls.in_place(node.head.acl_id)
     }
 
-    /// An upper bound of the [`acl_weight`] of every ACL.
+    /// An upper bound on the [`acl_weight`] of any ACL in this database.
     pub(crate) fn acl_weight_max(&self) -> u64 {
         self.acls.weight_max()
     }
 
-    /// The session table: id and time-out in ms.
+    /// Iterates over all sessions, with their timeouts in ms.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, i32)> {
         self.owners.sessions_from(SessionId(i64::MIN))
     }
@@ -169,7 +170,7 @@ impl Database {
         self.owners.len()
     }
 
-    /// Time-out of a session, ms; `None` when there is no such session.
+    /// Returns the timeout of `session` in ms; `None` if the session does not exist.
     #[must_use]
     pub fn session_timeout_ms(&self, session: SessionId) -> Option<i32> {
         self.owners.timeout_ms(session)
@@ -180,24 +181,24 @@ impl Database {
         self.owners.owned_by(session)
     }
 
-    /// The lengths of those paths.
+    /// Lengths of the paths of a session's ephemeral nodes, without allocating the paths.
     pub(crate) fn ephemeral_path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
         self.owners.path_lens(session)
     }
 
-    /// All ephemerals with their owners.
+    /// Iterates over the paths of all ephemeral nodes, with their sessions.
     pub fn ephemerals(&self) -> impl Iterator<Item = (SessionId, String)> {
         self.owners.owned()
     }
 
-    /// Paths of containers and of nodes with a time to live, in byte order from `first` on.
+    /// Paths of container and TTL nodes in byte order, starting at `first`.
     pub(crate) fn containers_and_ttls(&self, first: &str) -> impl Iterator<Item = String> {
         self.containers_and_ttls
             .iter_from(first.as_bytes())
             .map(|entry| entry.text_from(0))
     }
 
-    /// Number of nodes as Apache counts them: the root under both of its names.
+    /// Number of znodes as Apache ZooKeeper reports it: the root counts twice, as `""` and as `"/"`.
     #[must_use]
     pub fn node_count(&self) -> u64 {
         self.tree.len() + 1
@@ -209,13 +210,14 @@ impl Database {
         self.owners.owned_len()
     }
 
-    /// Sum of the lengths of all paths and data, bytes.
+    /// Total length of all paths and data, in bytes.
     #[must_use]
     pub fn approximate_data_bytes(&self) -> u64 {
         self.approximate_data_bytes
     }
 
-    /// Shows `text` in the config node, as of config version `version`; not a transaction.
+    /// Writes `text` to `/zookeeper/config` with the config `version` as its mzxid. The change is local, not a
+    /// transaction.
     pub(crate) fn set_config(&mut self, text: &str, version: i64, wall_ms: i64) {
         self.write(CONFIG_PATH, Some(text.as_bytes()), |stat| {
             stat.version = -1;

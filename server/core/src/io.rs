@@ -1,4 +1,4 @@
-//! The contract between the core and any shell: what comes in, what goes out.
+//! The inputs and outputs of the core: its whole interface to a shell, which is the real server or the simulator.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,201 +15,203 @@ use crate::ensemble::Configs;
 use crate::sasl::{Judged, NONCE_LEN};
 use crate::status::{ElectionCause, PeerEvent};
 
-/// A client connection; chosen by the shell, never used twice.
+/// Identifies a client connection. The shell assigns these ids and never reuses one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
-/// A quorum-port connection, accepted or dialed; chosen by the shell for accepted ones (even
-/// numbers) and by the core for dialed ones (odd numbers), never used twice.
+/// Identifies a connection between a learner and its leader or observer master. The shell assigns even ids to accepted
+/// connections, the core odd ids to dialed ones. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
-/// Number of a disk operation; they count up by one.
+/// The sequence number of a disk operation; it increases by one with each operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct DiskSeq(pub u64);
 
-/// What happens to a member.
+/// An event that the shell feeds to [`crate::Peer::handle`].
 #[derive(Debug)]
 pub enum Input {
-    /// Nothing but time: to be given when [`crate::Peer::deadline`] has come.
+    /// A timer event, to be delivered when [`crate::Peer::deadline`] is reached.
     Tick,
-    /// Every disk operation up to this one is done and durable.
+    /// All disk operations up to and including `through` are durable.
     DiskDone {
-        /// The last of them.
+        /// The last completed disk operation.
         through: DiskSeq,
     },
-    /// Answer to [`DiskOp::Truncate`], in place of `DiskDone`: the log is cut, durably, and this is
-    /// what recovery made of the directory afterwards.
+    /// Completes a [`DiskOp::Truncate`], in place of `DiskDone`: the log is durably truncated, and the state was
+    /// recovered from disk again.
     Truncated {
-        /// The operation that is answered.
+        /// Sequence number of the completed disk operation.
         seq: DiskSeq,
-        /// As after a restart.
+        /// The state that a restart would recover from the truncated log.
         recovery: Box<Recovery>,
     },
-    /// Answer to [`DiskOp::Truncate`], in place of `DiskDone`: what is on disk cannot be taken back
-    /// that far, and nothing was changed. The whole state has to come from the leader.
+    /// Completes a [`DiskOp::Truncate`], in place of `DiskDone`: the data on disk cannot be rolled back that far and is
+    /// unchanged. The server needs a snapshot from the leader.
     TruncateImpossible {
-        /// The operation that is answered.
+        /// Sequence number of the completed disk operation.
         seq: DiskSeq,
     },
-    /// Answer to [`DiskOp::ReadLog`], in place of `DiskDone`.
+    /// Completes a [`DiskOp::ReadLog`], in place of `DiskDone`.
     LogRead {
-        /// The operation that is answered.
+        /// Sequence number of the completed disk operation.
         seq: DiskSeq,
-        /// For whom it was asked.
+        /// The connection of the learner for which the log was read.
         link: LinkId,
-        /// The last transaction that the learner has of the log, and what follows it, oldest first; `None`: the
-        /// log does not tell, or a snapshot is less to send.
+        /// The last zxid that the learner has in common with the log, and the transactions after it, oldest first.
+        /// `None` if the log cannot provide them, or if a snapshot is cheaper to send.
         found: Option<(Zxid, Vec<Entry>)>,
     },
-    /// A message on the election port; `from` is the id of the connection.
+    /// An election notification arrived on the election port.
     Notification {
-        /// Who sent it.
+        /// The server id that the sender gave for its connection.
         from: Sid,
-        /// The vote, with its round and state.
+        /// The sender's vote, election round and server state.
         notification: Notification,
     },
-    /// A learner connected to our quorum port.
+    /// A learner connected to this server's quorum port or observer master port.
     LearnerConnected {
-        /// Even number.
+        /// The id that the shell assigned to the connection (even).
         link: LinkId,
     },
     /// A learner sent a packet.
     LearnerPacket {
-        /// Over which connection.
+        /// The connection on which the packet arrived.
         link: LinkId,
-        /// The packet of the quorum protocol.
+        /// The quorum protocol packet.
         packet: Packet,
     },
-    /// Answer to [`Output::DialLeader`]: connected.
+    /// The connection requested by [`Output::DialLeader`] is established.
     LeaderConnected {
-        /// The number given in `DialLeader`.
+        /// The connection id from `DialLeader`.
         link: LinkId,
     },
-    /// The leader sent a packet; never SNAP.
+    /// The leader sent a packet other than SNAP, which arrives as `LeaderSnapshot`.
     LeaderPacket {
-        /// Over which connection.
+        /// The connection on which the packet arrived.
         link: LinkId,
-        /// The packet of the quorum protocol.
+        /// The quorum protocol packet.
         packet: Packet,
     },
-    /// The leader sent SNAP and its whole stream with a good signature.
+    /// The leader sent SNAP, followed by a complete snapshot with a valid signature.
     LeaderSnapshot {
-        /// Over which connection.
+        /// The connection on which the snapshot arrived.
         link: LinkId,
-        /// zxid of the packet.
+        /// The zxid in the SNAP packet.
         zxid: Zxid,
-        /// The tree, built with [`crate::RecoveryBuilder`].
+        /// The snapshot's state, built with [`crate::RecoveryBuilder`].
         database: Box<Database>,
     },
-    /// Part of a long packet or of a snapshot passed over a quorum connection: a sign of life.
+    /// Part of a long packet or snapshot was transferred on a quorum connection, which shows that the other end is
+    /// alive.
     LinkBytes {
-        /// Over which connection.
+        /// The quorum connection that made progress.
         link: LinkId,
     },
-    /// A quorum connection ended or could not be made; not given after [`Output::CloseLink`].
+    /// A quorum connection ended or could not be established. Not delivered after [`Output::CloseLink`].
     LinkClosed {
-        /// The quorum connection.
+        /// The quorum connection that ended.
         link: LinkId,
     },
-    /// A client's first frame.
+    /// A client sent its connect request, the first frame on a new connection.
     ClientConnect {
-        /// A new number.
+        /// The id that the shell assigned to the connection.
         conn: ConnId,
-        /// Remote address as text, without port.
+        /// The client's IP address as text, without the port.
         ip: String,
-        /// What the transport proved beside the address: the subject of a client certificate.
+        /// Identities authenticated by the transport: the subject of a TLS client certificate.
         identities: Vec<Id>,
-        /// Random bytes that were never used before, for the challenge of a SASL exchange.
+        /// Fresh random bytes for the challenge of a SASL exchange.
         nonce: [u8; NONCE_LEN],
-        /// What it asks.
+        /// The decoded connect request.
         request: ConnectRequest,
     },
-    /// Any later frame of a client.
+    /// A client sent a frame after its connect request.
     ClientFrame {
-        /// The connection that it came on.
+        /// The connection on which the frame arrived.
         conn: ConnId,
         /// The decoded frame.
         frame: ClientFrame,
     },
-    /// Answer to [`Output::Read`], also if its connection has closed.
+    /// The result of an [`Output::Read`]. Delivered even if the client's connection has closed meanwhile.
     ReadDone(Box<LargeReply>),
-    /// The leadership is to be transferred, if this server has it: answered by one of the events
-    /// `Transferred`, `TransferFailed` and `TransferRefused`.
+    /// Requests a leadership transfer away from this server. The reply is one of the events `Transferred`,
+    /// `TransferFailed` and `TransferRefused`.
     Transfer {
-        /// To this voter; `None`: to whichever has most.
+        /// The voter that is to become leader; `None` picks the most up-to-date voter.
         to: Option<Sid>,
-        /// Given up after this time, ms.
+        /// Time in ms after which the transfer is abandoned.
         patience_ms: u64,
-        /// What caused the election.
+        /// The cause to report for the change of leader.
         cause: ElectionCause,
     },
-    /// An operator confirms that this server's empty directory never held anything, so that an ensemble can
-    /// be formed: answered by one of the events `Formed`, once that is durable, and `FormRefused`.
+    /// An operator confirms that this server's empty data directory never held data, so that the server may vote in a
+    /// new ensemble. The reply is the event `Bootstrapped`, once that is durable, or `BootstrapRefused`.
     Form,
-    /// This server is about to stop: answered by the event `MayLeave` when the leader that it
-    /// follows has a quorum without it, and not at all where the leader cannot tell.
+    /// This server is about to stop. The reply is the event `MayLeave`, once its leader has a quorum without it. There
+    /// is no reply if the leader does not support this request.
     Leave,
-    /// Logins are judged by these from here on. A connection that is super by a digest that is none of
-    /// them is so no more; identities stay.
+    /// Replaces the credentials against which clients authenticate. A connection loses superuser rights that came from
+    /// a removed digest, but keeps its identities.
     Credentials(Box<Credentials>),
-    /// A client connection ended; not given after [`Output::CloseClient`].
+    /// A client connection ended. Not delivered after [`Output::CloseClient`].
     ClientClosed {
-        /// The client connection.
+        /// The client connection that ended.
         conn: ConnId,
     },
 }
 
-/// A client's frame, decoded at the edge as far as it goes.
+/// A frame from a client, decoded as far as possible before it enters the core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientFrame {
-    /// A request that this server answers.
+    /// A well-formed request for a supported operation.
     Request {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
-        /// What it wants.
+        /// The decoded request.
         request: Request,
-        /// The body as it came, for forwarding.
+        /// The encoded body, for forwarding to the leader.
         body: Bytes,
     },
-    /// A known operation whose body does not decode.
+    /// A request for a known operation whose body cannot be decoded.
     Undecodable {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
-        /// The operation.
+        /// The opcode from the request header.
         op: OpCode,
-        /// The body as it came.
+        /// The encoded body, as received.
         body: Bytes,
     },
-    /// A multiRead of nothing but writes, which decodes and is refused nevertheless.
+    /// A multiRead that contains write operations instead of reads. It is well-formed, but refused.
     WritesInMultiRead {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
     },
-    /// An operation that is not answered here: error and close.
+    /// A request for an unsupported operation. The server replies with an error and closes the connection.
     Unimplemented {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
     },
-    /// A SASL token that the shell judged.
+    /// A SASL token that the shell has already evaluated.
     Sasl {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
-        /// What became of it.
+        /// The result of evaluating the SASL token.
         judged: Judged,
     },
-    /// A request that waited too long before it came here: THROTTLEDOP, and nothing is done.
+    /// A request that was queued for too long before it reached the core. It fails with `THROTTLEDOP` and is not
+    /// executed.
     Throttled {
-        /// The client's number.
+        /// The client's request id, echoed in the reply.
         xid: Xid,
     },
 }
 
 impl ClientFrame {
-    /// Decodes a frame; `field_len_max` bounds each string and buffer in it.
+    /// Decodes a frame. `field_len_max` is the maximum length of each string and buffer in it.
     ///
     /// # Errors
-    /// A frame too short for a header: the connection closes.
+    /// Fails if the frame is too short for a request header. The caller then closes the connection.
     pub fn decode(frame: Bytes, field_len_max: usize) -> Result<Self, DecodeError> {
         let (header, body) = RequestHeader::split(frame)?;
         let xid = header.xid;
@@ -217,13 +219,13 @@ impl ClientFrame {
             return Ok(Self::Unimplemented { xid });
         };
         if op == OpCode::CreateSession {
-            // The servers' own; Apache fails over the missing time-out of one that a client sends.
+            // Only servers issue createSession. Apache rejects a client's, because its timeout field is missing.
             return Ok(Self::Undecodable { xid, op, body });
         }
         Ok(match Request::decode(op, body.clone(), field_len_max) {
             Ok(Some(request)) => Self::Request { xid, request, body },
             Ok(None) => Self::Unimplemented { xid },
-            // Apache finds the null when it has begun to answer.
+            // Apache, too, decodes such a multiRead and fails on the null only while it builds the reply.
             Err(DecodeError::Null(_)) if op == OpCode::MultiRead => Self::WritesInMultiRead { xid },
             Err(_) if op == OpCode::MultiRead && holds_writes(&body, field_len_max) => {
                 Self::WritesInMultiRead { xid }
@@ -232,7 +234,7 @@ impl ClientFrame {
         })
     }
 
-    /// The client's number.
+    /// The client's request id, which the reply echoes.
     #[must_use]
     pub fn xid(&self) -> Xid {
         match self {
@@ -246,18 +248,18 @@ impl ClientFrame {
     }
 }
 
-/// Whether a body that is no list of reads is a list of writes.
+/// Whether the body of a multiRead that failed to decode is a valid, non-empty multi of writes.
 fn holds_writes(body: &Bytes, field_len_max: usize) -> bool {
     let multi = Request::decode(OpCode::Multi, body.clone(), field_len_max);
     matches!(multi, Ok(Some(Request::Multi(ops))) if !ops.is_empty())
 }
 
-/// A disk operation. They are given in order and must be carried out in order.
+/// A disk operation that the core requests. The shell must execute them in the order in which they are issued.
 #[derive(Debug, Clone)]
 pub enum DiskOp {
     /// Append a transaction to the log.
     Append {
-        /// Its zxid.
+        /// The zxid of the transaction.
         zxid: Zxid,
         /// Encoded transaction.
         raw: Bytes,
@@ -266,121 +268,120 @@ pub enum DiskOp {
     AcceptedEpoch(Epoch),
     /// Write the file `currentEpoch`.
     CurrentEpoch(Epoch),
-    /// Write down the configs: the one in force, and the one that is proposed if it is newer.
+    /// Persist the committed config, and the proposed config if there is a newer one.
     Config(Box<Configs>),
-    /// Write the file `initialize`: what is here is rightly empty. It goes as soon as there is something
-    /// to lose.
+    /// Write the marker file `initialize`, which declares the data directory legitimately empty. The marker is removed
+    /// as soon as the directory has data.
     Initialize,
-    /// What is here is not what a quorum has: nothing is added to it, and the next
-    /// [`DiskOp::InstallSnapshot`] sets it aside in place of removing it.
+    /// Durably mark the data on disk as differing from the quorum's. Nothing more is appended to it, and the next
+    /// [`DiskOp::InstallSnapshot`] moves it aside instead of deleting it.
     Distrust,
-    /// Cut the log behind `to`, forget newer snapshots, recover, answer with [`Input::Truncated`]
+    /// Truncate the log after `to`, discard newer snapshots, and recover the state. Completed by [`Input::Truncated`]
     /// or [`Input::TruncateImpossible`].
     Truncate {
         /// Last zxid to keep.
         to: Zxid,
     },
-    /// Read what the log has behind `after`, for a learner whose last transaction that is; answered
-    /// with [`Input::LogRead`].
+    /// Read the transactions after `after` from the log, to synchronize a learner. Completed by [`Input::LogRead`].
     ReadLog {
         /// The last zxid that the learner has.
         after: Zxid,
-        /// The learner.
+        /// The connection of the learner that needs the transactions.
         link: LinkId,
     },
-    /// Replace everything by a snapshot of this state; durable when `DiskDone` says so.
+    /// Replace all snapshots and logs by a snapshot of this state. `DiskDone` reports when it is durable.
     InstallSnapshot(Box<Database>),
-    /// Begin a new log file and write a snapshot of this state beside the log: it is started in its order, but
-    /// `DiskDone` does not wait for the snapshot, and a crash may lose it.
+    /// Start a new log file and write a snapshot of this state in the background. `DiskDone` does not wait for the
+    /// snapshot, and a crash may lose it.
     SaveSnapshot(Box<Database>),
 }
 
-/// What a member wants done, in this order.
+/// An action that the core asks the shell to perform. Outputs must be handled in order.
 #[derive(Debug)]
 pub enum Output {
-    /// A disk operation; answered with [`Input::DiskDone`] for it or a later one.
+    /// Execute a disk operation. An [`Input::DiskDone`] for this or a later operation completes it.
     Disk {
-        /// Its number.
+        /// Sequence number of the disk operation.
         seq: DiskSeq,
-        /// The operation for the disk.
+        /// The disk operation to execute.
         op: DiskOp,
     },
-    /// Send a message on the election port; only the newest unsent one per receiver matters.
+    /// Send an election notification. Only the newest unsent one per recipient has to be delivered.
     Notify {
-        /// To whom.
+        /// The recipient's server id.
         to: Sid,
-        /// The vote, with its round and state.
+        /// This server's vote, election round and server state.
         notification: Notification,
     },
-    /// These are the configs from here on: where the others are, and where this server listens.
+    /// The current configs, from which the shell takes the other servers' addresses and its own listening addresses.
     Configs(Box<Configs>),
-    /// Accept learners on the quorum port, or stop to: open while leading only.
+    /// Start or stop accepting learners on the quorum port, which is open only while this server leads.
     QuorumPort {
-        /// Whether to listen.
+        /// Whether to listen on the quorum port.
         open: bool,
     },
-    /// Accept observers on `observerMasterPort`, or stop to: open while following only.
+    /// Start or stop accepting observers on `observerMasterPort`, which is open only while this server follows.
     ObserverPort {
-        /// Whether to listen.
+        /// Whether to listen on the observer master port.
         open: bool,
     },
-    /// Connect to the quorum port of `leader`, trying several times for up to `patience_ms`; answered
-    /// with `LeaderConnected` or `LinkClosed`.
+    /// Connect to the quorum port of `leader`, retrying for up to `timeout_ms`. Completed by `LeaderConnected` or
+    /// `LinkClosed`.
     DialLeader {
-        /// Odd number for the new connection.
+        /// The id that the core assigned to the new connection (odd).
         link: LinkId,
         /// The server to connect to.
         leader: Sid,
-        /// Connect to any follower that accepts observers instead.
+        /// Whether to connect to any observer master (a follower that accepts observers) instead of the leader.
         via_master: bool,
-        /// Bound of all attempts, ms.
+        /// Timeout for all connection attempts together, in ms.
         patience_ms: u64,
     },
-    /// Send a packet.
+    /// Send a packet on a quorum connection.
     ToLink {
-        /// Over which connection.
+        /// The quorum connection to send on.
         link: LinkId,
-        /// The packet of the quorum protocol.
+        /// The quorum protocol packet.
         packet: Packet,
     },
-    /// Send SNAP, a snapshot of this state and the signature.
+    /// Send a learner the SNAP packet, a snapshot of `state`, and the closing signature.
     SnapshotToLink {
-        /// Over which connection.
+        /// The learner's connection.
         link: LinkId,
-        /// What the learner lacks.
+        /// The state to serialize as the snapshot.
         state: Box<Database>,
     },
-    /// Close a quorum connection after what was sent before.
+    /// Close a quorum connection after flushing what was sent before.
     CloseLink {
-        /// The quorum connection.
+        /// The quorum connection to close.
         link: LinkId,
-        /// For the log.
+        /// The reason for closing, for the log.
         why: String,
     },
-    /// Send a frame; the shell adds the length.
+    /// Send a frame to a client. The shell adds the length prefix.
     ToClient {
-        /// To whom.
+        /// The client connection to send on.
         conn: ConnId,
-        /// Payload.
+        /// The frame's payload, without the length prefix.
         frame: Bytes,
     },
-    /// Call [`LargeRead::run`] outside of the core's lock; answered with [`Input::ReadDone`].
+    /// Call [`LargeRead::run`] outside of the core's lock, and deliver the result as [`Input::ReadDone`].
     Read(Box<LargeRead>),
-    /// Close a client connection after what was sent before.
+    /// Close a client connection after flushing what was sent before.
     CloseClient {
-        /// The client connection.
+        /// The client connection to close.
         conn: ConnId,
-        /// For the log.
+        /// The reason for closing, for the log.
         why: &'static str,
     },
-    /// Nobody needs this any more. It may be large, and take seconds to be given back to the system: that is not
-    /// for a turn of the core.
+    /// Drop this replaced state outside of the core's lock, because freeing a large tree can take seconds.
     Discard(Discarded),
-    /// Something to log and count; changes nothing.
+    /// An event for logs and metrics, or the reply to a control input. The shell must not drop events: see
+    /// [`PeerEvent`].
     Event(PeerEvent),
 }
 
-/// A read that takes too long for a turn, with a snapshot of the state that it sees.
+/// A read that is too slow to run under the core's lock, with a snapshot of the state that it reads.
 #[derive(Debug)]
 pub struct LargeRead {
     pub(crate) conn: ConnId,
@@ -398,13 +399,13 @@ pub struct LargeRead {
 pub struct LargeReply {
     pub(crate) conn: ConnId,
     pub(crate) frame: Bytes,
-    /// Whether `frame` is an error, because the reply would be too long.
+    /// Whether `frame` is an error reply, because the real reply would be too long.
     pub(crate) is_refused: bool,
-    /// The paths that were read, with the bytes that each counts for its namespace.
+    /// The paths that were read, each with the bytes to add to the read metrics of its namespace.
     pub(crate) traffic: Vec<(String, u64)>,
 }
 
-/// What is to be dropped, and nothing else.
+/// A replaced database and its recent transactions, passed to the shell only to be dropped.
 #[derive(Debug)]
 pub struct Discarded {
     _database: Box<Database>,
@@ -420,7 +421,7 @@ impl Discarded {
     }
 }
 
-/// Why the connection of a client closes that ended its session: the one reason that nobody looks for.
+/// The close reason for a client connection whose session ended. The shell logs this routine case at debug level only.
 pub const SESSION_ENDED: &str = "the session ended";
 
 /// Outputs of one or more inputs, in order.

@@ -1,8 +1,8 @@
-//! The deterministic ZooKeeper ensemble member.
+//! The deterministic core of a ZooKeeper ensemble member.
 //!
-//! [`Peer`] is everything that a server decides: election, discovery, synchronization, broadcast,
-//! request preparation, sessions, watches, the tree. It has no clock, socket, file, thread or random
-//! source. A shell feeds it [`Input`]s together with the time and carries out the [`Output`]s:
+//! [`Peer`] makes every decision of a server: election, discovery, synchronization, broadcast, request preparation,
+//! sessions, watches and the tree. It is a sans-IO state machine, without a clock, socket, file, thread or random
+//! source. A shell feeds it [`Input`]s together with the time, and carries out its [`Output`]s:
 //!
 //! ```text
 //!   sockets, disk, clock                                   sockets, disk
@@ -11,16 +11,14 @@
 //!      Input ---> Peer::handle(now, input, out) ---> Outputs: Disk, ToLink, ToClient, Notify ..
 //! ```
 //!
-//! There are two shells: the server (tokio and real disks) and the simulator (a seeded world). Same
-//! inputs, same outputs, byte for byte.
+//! There are two shells: the server (tokio and real disks) and the simulator (a seeded world). The same inputs produce
+//! the same outputs, byte for byte.
 //!
-//! Durability is an input: a message that promises something durable is given out only when
-//! [`Input::DiskDone`] says that the write it promises is on disk. Nobody can acknowledge too early,
-//! because nobody but the core acknowledges.
+//! Durability is an input: the core emits a message that promises durability only after [`Input::DiskDone`] has
+//! reported the write. Only the core sends acknowledgements, so a shell cannot acknowledge too early.
 //!
-//! Sources: Reed and Junqueira, "A simple totally ordered broadcast protocol" (LADIS 2008);
-//! Junqueira, Reed, Serafini, "Zab: High-performance broadcast for primary-backup systems" (DSN
-//! 2011); and the behaviour of Apache ZooKeeper 3.9.
+//! Sources: Reed and Junqueira, "A simple totally ordered broadcast protocol" (LADIS 2008); Junqueira, Reed, Serafini,
+//! "Zab: High-performance broadcast for primary-backup systems" (DSN 2011); and the behaviour of Apache ZooKeeper 3.9.
 
 pub mod audit;
 pub mod bugs;

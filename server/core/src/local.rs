@@ -1,4 +1,4 @@
-//! What a member has whatever its role: state, log position, epochs, clients.
+//! The state that a server keeps across role changes: database, log position, epochs and clients.
 
 pub(crate) mod ballot;
 mod configs;
@@ -45,19 +45,19 @@ use snapshots::SnapshotSchedule;
 use tail::Tail;
 use worth::Worth;
 
-/// Changes for which room is kept between transactions.
+/// Capacity that the reusable buffer of znode changes keeps between transactions.
 const CHANGES_KEPT: usize = 16;
 
-/// How a transaction came to be applied.
+/// The path by which a transaction gets applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
-    /// By live traffic.
+    /// Committed during the broadcast phase.
     Live,
-    /// With the history that an established leader has.
+    /// Taken from the uncommitted tail, normally because a new leader has established it as history.
     History,
 }
 
-/// Shared by all roles.
+/// The server's state that all roles share.
 #[derive(Debug)]
 pub(crate) struct Local {
     pub(crate) cfg: PeerConfig,
@@ -65,9 +65,10 @@ pub(crate) struct Local {
     pub(crate) db: Database,
     pub(crate) history: History,
     tail: Tail,
-    /// Empty between transactions; kept to save an allocation for each.
+    /// Scratch buffer for a transaction's znode changes, reused to save an allocation. Empty between transactions.
     changes: Vec<Change>,
-    /// Last transaction handed to the log. Invariant: each append raises it; only TRUNC and SNAP lower it.
+    /// The last zxid submitted to the log, durable or not. Invariant: each append raises it; only TRUNC and SNAP lower
+    /// it.
     pub(crate) last_logged: Zxid,
     pub(crate) epochs: Epochs,
     pub(crate) worth: Worth,
@@ -75,45 +76,46 @@ pub(crate) struct Local {
     pub(crate) clients: Clients,
     pub(crate) resuming: Resuming,
     pub(crate) moves: MoveTable,
-    /// Set while this server's data is a restored backup that no quorum has adopted. Such a server votes, and supports
-    /// a leader, only for a restored history.
+    /// Set while this server's data is a restored backup that no quorum has adopted. Such a server supports only
+    /// leaders that also have a restored history.
     pub(crate) restored: Option<RestoredState>,
-    /// True once a leader has proven that another running server has this id. This one then takes no role again.
+    /// True once a leader has reported another running server with this server's id. This server then takes no role
+    /// until it restarts.
     pub(crate) fenced: bool,
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
-    /// Errors that clients get in place of the one that the leader put into their transaction.
+    /// Error codes to send to clients instead of the one in the leader's failed transaction, by request.
     instead: BTreeMap<(SessionId, Xid), ErrorCode>,
     pub(crate) disk: Disk,
     pub(crate) snapshots: SnapshotSchedule,
-    /// The operation after which an empty directory is vouched for.
+    /// The in-flight disk operation that bootstraps this server's empty data directory.
     pub(crate) forming: Option<DiskSeq>,
-    /// The time in which this process ran.
+    /// Tracks pauses of this process, which must not count towards timeouts.
     pub(crate) awake: Awake,
-    /// When this process began.
+    /// The time at which this process started.
     pub(crate) started: Mono,
-    /// The role that the members gave this server under the same leader, until it has it.
+    /// A pending switch between follower and observer under the same leader, caused by a reconfiguration.
     pub(crate) role_change: Option<RoleChange>,
-    /// Counts roles, so that nothing of a past role is carried out for the present one.
+    /// Incremented whenever a role begins or ends, so that disk completions for an earlier role are ignored.
     pub(crate) role_no: u64,
     next_link: u64,
-    /// Whether clients are served.
+    /// Whether this server is serving clients under an established leader.
     pub(crate) serving: bool,
-    /// When this server last had a leader that it served under.
+    /// The last time at which this server was serving under a leader.
     pub(crate) last_served: Mono,
-    /// What a past role writes on, with the mistake of that name.
+    /// Transactions that an ended role still writes; used only by the deliberate bug for ZOOKEEPER-4712.
     pub(crate) late: Vec<Entry>,
 }
 
-/// What this server has promised, as its files say.
+/// The epochs that this server has persisted, and the floor for the next epoch that it proposes.
 #[derive(Debug)]
 pub(crate) struct Epochs {
     /// `acceptedEpoch`: this server follows no older epoch. Invariant: it never decreases.
     pub(crate) accepted: Epoch,
     /// `currentEpoch`: the last epoch whose initial history this server has. Invariant: at most `accepted`.
     pub(crate) current: Epoch,
-    /// The highest epoch that a voter came with which it had promised elsewhere, in an attempt to
-    /// lead that failed: an epoch below it would keep that voter out for good.
+    /// The highest epoch that a voter had already accepted from another leader, causing this server's leadership to
+    /// fail. Its next epoch must be higher, or that voter could never join.
     pub(crate) promised_elsewhere: Epoch,
 }
 
@@ -125,8 +127,9 @@ impl Local {
             None => Ensemble::standalone(cfg.sid),
         };
         if cfg.reconfig.enabled && cfg.membership.is_some() {
-            // The log knows what was proposed, unless that came in a snapshot, whose tree shows what was
-            // in force. What the file has beyond the end of the log was truncated or never acknowledged.
+            // The last proposed config is in the recovered tree, unless it arrived with a snapshot, whose tree shows
+            // only the committed config; then it is in the config file. A config in the file that is newer than the end
+            // of the log was truncated or never acknowledged.
             let last = recovery.database.last_applied();
             let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
             let seen = [in_file, config_in(&recovery.database)];
@@ -178,7 +181,7 @@ impl Local {
         local
     }
 
-    /// Writes the membership into the config node, where the state does not have it.
+    /// Writes the committed config to `/zookeeper/config`, unless that node already has it.
     pub(crate) fn show_config(&mut self, now: Now) {
         let text = self.ensemble.text().to_owned();
         let shown = self.db.node(CONFIG_PATH).and_then(|node| node.data());
@@ -188,36 +191,36 @@ impl Local {
         }
     }
 
-    /// A number for a connection that this server dials.
+    /// Allocates the id (odd) for a connection that this server dials.
     pub(crate) fn new_link(&mut self) -> LinkId {
         let link = LinkId(self.next_link);
         self.next_link += 2;
         link
     }
 
-    /// ms of `n` ticks.
+    /// Converts `n` ticks to ms.
     pub(crate) fn ticks(&self, n: u64) -> u64 {
         self.cfg.tick_ms * n
     }
 
-    /// A sign of life for a server of ours.
+    /// Builds a heartbeat for another Quorate server.
     pub(crate) fn heartbeat(&self, stamp: u64) -> Heartbeat {
         let timeout_ms = self.awake.timeout_ms().min(self.ticks(self.cfg.sync_limit));
         self.awake.heartbeat(stamp, timeout_ms)
     }
 
-    /// Gives a disk operation out; `after` is for the present role.
+    /// Issues a disk operation. `after` is carried out when it is durable, unless the role has changed by then.
     pub(crate) fn disk(&mut self, op: DiskOp, after: Option<After>, out: &mut Outputs) {
         let after = after.map(|a| (self.role_no, a));
         self.disk.submit(op, after, self.awake.now(), out);
     }
 
-    /// See [`disk_stall_ms`].
+    /// The time in ms without a completed operation after which a busy disk counts as stalled.
     pub(crate) fn disk_stall_ms(&self) -> u64 {
         disk_stall_ms(self.cfg.tick_ms, self.cfg.sync_limit)
     }
 
-    /// Whether the disk has completed nothing for too long. A pause of this process is no evidence of that.
+    /// Whether the busy disk has completed nothing for too long. Always false right after a pause of this process.
     pub(crate) fn is_disk_stalled(&self) -> bool {
         let stalled_at = self
             .disk
@@ -226,7 +229,7 @@ impl Local {
         self.awake.judges() && stalled_at.is_some_and(|at| at <= self.awake.now())
     }
 
-    /// Hands a transaction to the log.
+    /// Submits a transaction to the log.
     pub(crate) fn append(&mut self, entry: &Entry, after: Option<After>, out: &mut Outputs) {
         let zxid = entry.zxid();
         assert!(
@@ -246,7 +249,7 @@ impl Local {
         );
     }
 
-    /// Applies a committed transaction: state, events, replies.
+    /// Applies a committed transaction to the database, then sends its watch notifications and replies.
     pub(crate) fn apply_committed(&mut self, entry: &Entry, out: &mut Outputs) {
         self.apply(entry, Way::Live, out);
         self.history.push(Recent::new(entry.zxid(), &entry.raw));
@@ -301,9 +304,9 @@ impl Local {
         }
     }
 
-    /// Settles the session of a connection that waits for it. What earlier connections of the session
-    /// asked must be applied by now: clients may number their requests anew with each.
-    /// Returns whether a connection goes on.
+    /// Completes the session handshake of a waiting connection; `valid` says whether the session is alive. Requests
+    /// from the session's earlier connections must have been applied, because a client may restart its xids on each
+    /// connection. Returns whether the connection continues.
     pub(crate) fn settle_session(&mut self, conn: ConnId, valid: bool, out: &mut Outputs) -> bool {
         let released = self.clients.renewed(&self.db, conn, valid, out);
         let goes_on = released.is_some();
@@ -317,14 +320,14 @@ impl Local {
         self.resuming.released.extend(released);
     }
 
-    /// The sessions that the uncommitted tail creates.
+    /// The sessions created by transactions in the uncommitted tail.
     pub(crate) fn sessions_in_tail(&self) -> BTreeSet<SessionId> {
         let creates = |entry: &&Entry| matches!(entry.txn.body, TxnBody::CreateSession { .. });
         let created = self.tail.iter().filter(creates);
         created.map(|entry| entry.txn.header.session).collect()
     }
 
-    /// Promises to follow no epoch before `epoch`.
+    /// Writes `acceptedEpoch`, the promise to follow no leader of an epoch before `epoch`.
     pub(crate) fn accept_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
         let accepted = self.epochs.accepted;
         assert!(
@@ -335,7 +338,7 @@ impl Local {
         self.disk(DiskOp::AcceptedEpoch(epoch), after, out);
     }
 
-    /// Writes `currentEpoch`. The initial history of `epoch` must have been handed to the disk.
+    /// Writes `currentEpoch`. The initial history of `epoch` must already have been submitted to the disk.
     pub(crate) fn begin_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
         let accepted = self.epochs.accepted;
         assert_eq!(
@@ -347,20 +350,22 @@ impl Local {
         self.disk(DiskOp::CurrentEpoch(epoch), after, out);
     }
 
-    /// Should this request fail, its client gets `code`.
+    /// Makes the client receive `code` instead of the leader's error code if this request fails.
     pub(crate) fn say_instead(&mut self, session: SessionId, xid: Xid, code: ErrorCode) {
         self.instead.insert((session, xid), code);
     }
 
-    /// Local sessions end with the role under which they began.
+    /// Drops all local sessions. They do not outlive the role in which they were created.
     pub(crate) fn forget_local_sessions(&mut self) {
         self.local_sessions.clear();
         self.instead.clear();
     }
 
-    /// Takes over a logged transaction that is not known to be committed. Votes and
-    /// synchronization count with it, as they would after a restart; the tree, clients and watches
-    /// do not, until a leader is established. What never was is cut by its TRUNC or SNAP.
+    /// Adds a logged transaction that is not known to be committed to the uncommitted tail.
+    ///
+    /// Votes and synchronization take the tail into account, as they would after a restart. The tree, clients and
+    /// watches do not see it until a leader is established, whose TRUNC or SNAP first removes what was never committed.
+    /// If the tail outgrows its limit, all client connections are closed and it is applied early.
     pub(crate) fn take_ahead(&mut self, entry: Entry, out: &mut Outputs) {
         if self.cfg.bugs.answer_from_uncommitted() {
             self.apply_committed(&entry, out);
@@ -369,7 +374,7 @@ impl Local {
         self.history.push(Recent::new(entry.zxid(), &entry.raw));
         self.tail.push(entry);
         if self.tail.is_too_much() {
-            // Nobody learns what came of it.
+            // Close all connections first, so that no client sees the effects of uncommitted transactions.
             self.clients.state_replaced(false, out);
             for entry in self.tail.take() {
                 self.apply(&entry, Way::History, out);
@@ -377,13 +382,13 @@ impl Local {
         }
     }
 
-    /// The last transaction of this server's history, committed or not.
+    /// The last zxid of this server's history, including the uncommitted tail.
     pub(crate) fn history_last(&self) -> Zxid {
         let applied = self.db.last_applied();
         self.tail.last().map_or(applied, |last| last.max(applied))
     }
 
-    /// The state at [`Local::history_last`].
+    /// Returns a clone of the database with the uncommitted tail applied.
     pub(crate) fn history_state(&self) -> Database {
         let mut db = self.db.clone();
         for entry in self.tail.iter() {
@@ -392,8 +397,8 @@ impl Local {
         db
     }
 
-    /// A leader is established in this epoch, and so the whole history: it is applied, and clients
-    /// are served.
+    /// Starts serving clients. A leader is established in `epoch`, so the whole history is committed and the tail is
+    /// applied.
     pub(crate) fn begin_serving(&mut self, epoch: Epoch, out: &mut Outputs) {
         let current = self.epochs.current;
         assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
@@ -402,13 +407,15 @@ impl Local {
         for entry in self.tail.take() {
             self.apply(&entry, Way::History, out);
         }
-        // A client that saw the epoch begin elsewhere is not ahead of this server.
+        // Advance to the epoch's first zxid, so that a client that saw it on another server is not refused as being
+        // ahead.
         self.db.begin_epoch(Zxid::new(epoch, 0));
         self.resuming.due = true;
         self.snapshot_if_due(out);
     }
 
-    /// The log was cut: what is behind the cut never was. The tree stays, unless it has some of it.
+    /// Adopts the state recovered after a log truncation. The in-memory tree is kept if dropping the truncated part of
+    /// the tail makes the history end at the same zxid; otherwise it is replaced.
     pub(crate) fn reload(&mut self, recovery: Recovery, now: Now, out: &mut Outputs) {
         let to = recovery.database.last_applied();
         self.tail.cut(to);
@@ -429,7 +436,7 @@ impl Local {
         self.show_config(now);
     }
 
-    /// Replaces everything by a leader's snapshot, in memory and on disk.
+    /// Replaces the state in memory and on disk with a leader's snapshot.
     pub(crate) fn install(&mut self, database: Database, now: Now, out: &mut Outputs) {
         self.tail.take();
         self.worth.fuzzy_until = None;
@@ -443,14 +450,14 @@ impl Local {
         self.snapshots.begun();
     }
 
-    /// Takes over another state, without history.
+    /// Swaps in another database and clears the recent transactions. The shell frees the old ones.
     fn replace_state(&mut self, database: Database, out: &mut Outputs) {
         let old = std::mem::replace(&mut self.db, database);
         let old = Discarded::new(old, self.history.take());
         out.push(Output::Discard(old));
     }
 
-    /// Replaces what is on disk by the state in memory.
+    /// Replaces the snapshots and logs on disk with a snapshot of the in-memory database.
     pub(crate) fn write_down(&mut self, out: &mut Outputs) {
         let state = Box::new(self.db.clone());
         self.disk(DiskOp::InstallSnapshot(state), None, out);
@@ -464,10 +471,9 @@ impl Local {
         }
     }
 
-    /// The end of its history as this server tells its leader: that of an empty one asks for a
-    /// snapshot.
+    /// The last zxid that this server reports to its leader. It reports zero, like an empty server, to get a snapshot.
     pub(crate) fn history_end(&self) -> Zxid {
-        // Two restores can give different states the same zxid.
+        // A restored server needs a snapshot, too: two restores can give different states the same zxid.
         if self.worth.wants_snapshot || self.restored.is_some() {
             Zxid::ZERO
         } else {
@@ -475,18 +481,18 @@ impl Local {
         }
     }
 
-    /// Whether its voice counts in elections and for a new epoch.
+    /// Whether this server's history is complete, so that it may vote in elections and count towards a new epoch.
     pub(crate) fn has_vote(&self) -> bool {
         self.worth.history_state == HistoryState::Whole || self.cfg.bugs.lost_history_votes()
     }
 
-    /// The vote of this server for itself; nobody when it may not vote, now or by a config that is
-    /// proposed.
+    /// This server's vote for itself, or `Vote::NOBODY` if its history is incomplete or it is a voter in neither the
+    /// committed nor the proposed config.
     pub(crate) fn own_vote(&self) -> Vote {
         if !self.ensemble.is_voter(self.cfg.sid) || !self.has_vote() {
             return Vote::NOBODY;
         }
-        // No quorum has established a restored epoch, so that vote must lose against any live history.
+        // No quorum has established a restored epoch, so a restored server's vote must lose against any live history.
         let epoch = match self.restored {
             Some(_) => Epoch(0),
             None => self.epochs.current,
@@ -498,8 +504,8 @@ impl Local {
         }
     }
 
-    /// The first vote of an election that is to elect `to`: for a history longer than any of this
-    /// epoch, so that whoever looks takes it over.
+    /// The initial vote for an election that `to` is meant to win. It claims the highest zxid of the current epoch, so
+    /// that the other looking servers adopt it.
     pub(crate) fn transfer_vote(&self, to: Sid) -> Vote {
         Vote {
             leader: Some(to),
@@ -522,7 +528,7 @@ impl Local {
     }
 }
 
-/// What an audit log says of the nodes that went with a session.
+/// Builds the audit events for the ephemeral nodes that were deleted with `session`.
 fn gone_with(session: SessionId, changes: &[Change]) -> impl Iterator<Item = Output> {
     changes.iter().filter_map(move |change| {
         let Change::Deleted { path, .. } = change else {
@@ -534,7 +540,7 @@ fn gone_with(session: SessionId, changes: &[Change]) -> impl Iterator<Item = Out
     })
 }
 
-/// Whether a transaction ends its session.
+/// Whether the transaction is a closeSession.
 pub(crate) fn ends_session(entry: &Entry) -> bool {
     matches!(entry.txn.body, TxnBody::CloseSession { .. })
 }

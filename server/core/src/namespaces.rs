@@ -1,32 +1,31 @@
-//! The first parts of paths: what Apache's metrics tell apart (`PathUtils.getTopNamespace`).
+//! Namespaces: the first components of paths, by which Apache's metrics are labelled (`PathUtils.getTopNamespace`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Names that are remembered. With more of them, all are forgotten: a name that is not remembered only costs
-/// more.
+/// Maximum number of cached namespace names. A full cache is cleared; a miss only costs an allocation.
 const REMEMBERED_MAX: usize = 1000;
 
-/// Longest name that is remembered, bytes: nodes may have names as long as a request, and may be gone.
+/// Maximum length in bytes of a cached name. A node name can be as long as a request, and the cache outlives the node.
 const REMEMBERED_LEN_MAX: usize = 256;
 
-/// The first part of a path; `None` for the root.
+/// Returns the first component of `path`; `None` for the root.
 pub(crate) fn first_part(path: &str) -> Option<&str> {
     let below = path.strip_prefix('/')?;
     let first = below.split_once('/').map_or(below, |(first, _)| first);
     (!first.is_empty()).then_some(first)
 }
 
-/// Names that were reported lately, so that the next event about one is no copy of it.
+/// Interns recently used namespace names, so that events can share them without allocating.
 #[derive(Debug, Default)]
 pub(crate) struct Namespaces {
     all: BTreeSet<Arc<str>>,
-    /// The one that was asked for last, which mostly is the next one, too.
+    /// The most recently requested name, which is usually the next one requested, too.
     last: Option<Arc<str>>,
 }
 
 impl Namespaces {
-    /// The first part of `path`; `None` for the root.
+    /// Returns the interned first component of `path`; `None` for the root.
     pub(crate) fn of(&mut self, path: &str) -> Option<Arc<str>> {
         let name = first_part(path)?;
         if self.last.as_deref() != Some(name) {

@@ -1,12 +1,13 @@
-//! One member: dispatches inputs to its role and carries out the transitions between roles.
+//! The top-level state machine of a server: dispatches inputs to the current role and switches between roles.
 //!
 //! ```text
 //!            +--> Leading --------------------------+
-//! Looking ---+                                      +--> Looking (once the disk is idle)
+//! Looking ---+                                      +--> Draining --> Looking (once the disk is idle)
 //!            +--> Learner (following or observing) -+
 //! ```
-//! When a role ends, connections close, the disk finishes what it has, and only then does the server
-//! vote again: with what it would find after a restart.
+//!
+//! When a role ends, its quorum connections close and its clients are suspended. The server votes again only after all
+//! disk operations are durable, so its vote reflects what a restart would find.
 
 mod clients;
 mod elections;
@@ -37,11 +38,11 @@ use crate::zab::leader::{Leading, RoleOver};
 use role::Role;
 pub use shared_read::SharedRead;
 
-/// A member of an ensemble, or a server alone.
+/// The state machine of one server, standalone or in an ensemble.
 ///
-/// - [`Peer::start`] once, then [`Peer::handle`] for each input, in the order in which they happen;
-/// - [`Peer::deadline`] after each: when it has come, [`Input::Tick`] is due;
-/// - [`Peer::status`] and [`Peer::read_shared`] at any time.
+/// - Call [`Peer::start`] once, then [`Peer::handle`] for each input, in order.
+/// - After each call, check [`Peer::deadline`] and deliver [`Input::Tick`] when it is reached.
+/// - [`Peer::status`] and [`Peer::read_shared`] may be called at any time.
 #[derive(Debug)]
 pub struct Peer {
     local: Local,
@@ -49,7 +50,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// A member with what it found on its disk.
+    /// Creates a server from the state recovered from its disk.
     #[must_use]
     pub fn new(config: PeerConfig, recovery: Recovery, now: Now) -> Self {
         Self {
@@ -58,7 +59,7 @@ impl Peer {
         }
     }
 
-    /// Begins: looks for a leader, or serves at once when there is no ensemble.
+    /// Starts looking for a leader or, in standalone mode, starts serving at once.
     pub fn start(&mut self, now: Now, out: &mut Outputs) {
         if self.local.restored.is_some() && self.local.cfg.membership.is_some() {
             out.push(Output::Event(PeerEvent::StartsRestored));
@@ -75,7 +76,7 @@ impl Peer {
         }
     }
 
-    /// When [`Input::Tick`] is due next; `None`: not before another input.
+    /// The time at which the next [`Input::Tick`] is due; `None` if no timer is running.
     #[must_use]
     pub fn deadline(&self) -> Option<Mono> {
         let role = match &self.role {
@@ -99,7 +100,7 @@ impl Peer {
         .min()
     }
 
-    /// Whether work is left that exceeded the budget of an input. The deadline has come then.
+    /// Whether work remains that did not fit into the budget of the last input. [`Peer::deadline`] is then already due.
     #[must_use]
     pub fn has_work(&self) -> bool {
         let local = &self.local;
@@ -108,7 +109,7 @@ impl Peer {
             || self.role.leading().is_some_and(|l| l.has_work(local))
     }
 
-    /// Handles one input and appends what is to be done.
+    /// Handles one input and appends the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         let bugs = self.local.cfg.bugs;
         self.local.awake.turn(now.mono, bugs);
@@ -298,18 +299,19 @@ impl Peer {
     ) -> Result<(), RoleOver> {
         if let Role::Learner(learner) = &mut self.role {
             if let Err(over) = learner.truncated(recovery, &mut self.local, now, out) {
-                // The next election waits for this operation.
+                // Mark the truncation as done even though the role ends, because the next election waits for an idle
+                // disk.
                 self.local.disk.done(seq, self.local.role_no, now.mono);
                 return Err(over);
             }
         } else {
-            // The role ended meanwhile; the log is cut all the same.
+            // The learner role ended while the truncation was in flight, but the log was still truncated.
             self.local.reload(recovery, now, out);
         }
         self.disk_done(seq, now, out)
     }
 
-    /// Begins to transfer the leadership.
+    /// Starts a leadership transfer, or emits `TransferRefused` if that is not possible.
     fn transfer(
         &mut self,
         to: Option<Sid>,
@@ -348,7 +350,7 @@ impl Peer {
         }
     }
 
-    /// Ends the role: clients wait until there is a leader again.
+    /// Ends the current role and suspends the client connections until a leader is established again.
     fn end_role(&mut self, why: &str, link_is_open: bool, now: Now, out: &mut Outputs) {
         let state = self.state();
         self.local.role_change = None;
@@ -366,7 +368,8 @@ impl Peer {
         match &self.role {
             Role::Leading(leading) => self.local.ballot.heard.extend(leading.last_heard()),
             Role::Learner(learner) => {
-                // No master serves before the leader does, and a pending reconfiguration may need this observer's vote.
+                // If no observer master was available, dial the leader next: masters serve only after the leader does,
+                // and a pending reconfiguration may need this observer's vote.
                 self.local.ballot.bypass_masters |= learner.found_no_master();
                 let leader = learner.heard_at.map(|at| (learner.leader, at));
                 self.local.ballot.heard.extend(leader);
@@ -408,7 +411,8 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leading) => return leading.closed(link, &mut self.local, now, out),
             Role::Learner(learner) if learner.is_link(link) => {
-                // The master that an observer followed may be gone, and the leader well.
+                // Only a direct connection says anything about the leader: an observer master can fail while the leader
+                // is fine.
                 if self.local.serving && learner.follows_leader() {
                     self.local.ballot.lost_leader = Some(learner.leader);
                 }

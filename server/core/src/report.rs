@@ -1,7 +1,7 @@
-//! Lists that an operator asks for now and then: sessions, ephemerals, watches, digests.
+//! Diagnostic listings of sessions, ephemeral nodes, watches and digests, as printed by `dump`, `wchc`, `wchp` and
+//! `hash` in Apache ZooKeeper 3.9.
 //!
-//! Unlike [`crate::Status`] they grow with the state, so they are made on request only.
-//! What `dump`, `wchc`, `wchp` and `hash` of Apache ZooKeeper 3.9 print.
+//! Unlike [`crate::Status`] they grow with the state, so they are built only on request.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,23 @@ use crate::peer::Peer;
 use crate::request::acl::permits;
 use crate::time::Mono;
 
-/// Paths that a list has, bytes: it is made while nobody is served, and held in memory until it is read.
+/// Maximum bytes of paths in one listing. Building it blocks all clients, and it stays in memory until it is read.
 const LISTED_BYTES_MAX: usize = 4 << 20;
 
-/// What stands in a list in place of the paths for which there was no room.
+/// The placeholder that ends a listing which was truncated at its size limit.
 pub const MORE_PATHS: &str = "(and more, for which this list has no room)";
 
-/// Sessions of the ensemble as this member knows them.
+/// The ensemble's sessions, as far as this server knows them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionReport {
-    /// As leader or alone: by the moment at which their time is over.
+    /// On a leader or standalone server: the sessions grouped by expiry time.
     ByDeadline(Vec<(Mono, Vec<SessionId>)>),
-    /// As learner: with their time-outs, ms.
+    /// On any other server: the sessions with their timeouts in ms.
     ByTimeout(Vec<(SessionId, i32)>),
 }
 
 impl Peer {
-    /// Sessions and when they end.
+    /// Lists the global sessions, with their expiry times or timeouts.
     #[must_use]
     pub fn session_report(&self) -> SessionReport {
         match self.session_deadlines() {
@@ -39,26 +39,25 @@ impl Peer {
         }
     }
 
-    /// Sessions that only this server knows, by the moment at which their time is over.
+    /// Lists this server's local sessions, grouped by expiry time.
     #[must_use]
     pub fn local_session_report(&self) -> Vec<(Mono, Vec<SessionId>)> {
         self.local_session_deadlines().collect()
     }
 
-    /// What the quotas come to, by namespace; empty without quotas.
+    /// Returns quota limits and usage, summed by namespace (top-level znode); empty if there are no quotas.
     #[must_use]
     pub fn quota_report(&self) -> BTreeMap<String, QuotaTotals> {
         self.database().quota_totals()
     }
 
-    /// Paths of the ephemerals by their sessions.
+    /// Lists the paths of ephemeral nodes by session.
     #[must_use]
     pub fn ephemeral_report(&self) -> BTreeMap<SessionId, Vec<String>> {
         listed(self.database().ephemerals(), LISTED_BYTES_MAX)
     }
 
-    /// Paths of the watches on data by their sessions; those on children are not listed, as in
-    /// Apache.
+    /// Lists the paths of data watches by session. Child watches are omitted, as in Apache ZooKeeper.
     #[must_use]
     pub fn watch_report(&self) -> BTreeMap<SessionId, Vec<String>> {
         let watches = self.data_watches();
@@ -68,13 +67,13 @@ impl Peer {
         )
     }
 
-    /// How many connections watch how many paths for their data, and by how many watches.
+    /// Counts data watches: returns `[connections, paths, watches]`.
     #[must_use]
     pub fn watch_counts(&self) -> [u64; 3] {
         self.data_watch_counts()
     }
 
-    /// Whether a client with these identities may do everything at the root.
+    /// Whether the ACL of the root znode grants all permissions to a client with these identities.
     #[must_use]
     pub fn may_do_all_at_root(&self, identities: &[Id]) -> bool {
         let database = self.database();
@@ -82,8 +81,8 @@ impl Peer {
         grants_all(acl.as_deref(), identities, &self.config().auth)
     }
 
-    /// Whether one of these identities is super, or the ACL of the root grants it everything by its name:
-    /// what anyone may do says nothing about who somebody is.
+    /// Whether these identities include the superuser, or the root's ACL explicitly grants them all permissions.
+    /// Entries of the `world` scheme are ignored, because they say nothing about who the client is.
     #[must_use]
     pub fn is_named_for_all_at_root(&self, identities: &[Id]) -> bool {
         let database = self.database();
@@ -91,14 +90,14 @@ impl Peer {
         named_for_all(acl.as_deref(), identities, &self.config().auth)
     }
 
-    /// Zxid and digest of the tree, oldest first.
+    /// Returns the sampled (zxid, tree digest) pairs, oldest first.
     #[must_use]
     pub fn digest_report(&self) -> Vec<(Zxid, u64)> {
         self.recent_digests().collect()
     }
 }
 
-/// Paths by session, as far as they are not more than `bytes_max`, and then [`MORE_PATHS`].
+/// Groups paths by session. The listing ends with [`MORE_PATHS`] where it would exceed `bytes_max`.
 fn listed(
     all: impl Iterator<Item = (SessionId, String)>,
     bytes_max: usize,
@@ -107,7 +106,7 @@ fn listed(
     let mut room = bytes_max;
     for (session, path) in all {
         let paths = out.entry(session).or_default();
-        // What a text costs beside its bytes counts, too: most paths are short.
+        // Count the overhead of each `String`, too, because most paths are short.
         let Some(rest) = room.checked_sub(path.len() + size_of::<String>()) else {
             paths.push(MORE_PATHS.to_owned());
             break;
@@ -118,7 +117,7 @@ fn listed(
     out
 }
 
-/// A list of bits is granted by any of them, so each is asked for alone.
+/// The single permission bits. An ACL check passes if any requested bit is granted, so each is checked separately.
 const BITS: [i32; 5] = [
     perms::READ,
     perms::WRITE,
@@ -146,7 +145,7 @@ fn named_for_all(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings
         .filter(by_name)
         .cloned()
         .collect();
-    // An empty list, or one that is not looked at, forbids nobody anything.
+    // An empty ACL and `skipACL` both let everyone pass, which must not count as an explicit grant.
     !named.is_empty() && !settings.skip_acl && grants_all(Some(&named), identities, settings)
 }
 

@@ -1,4 +1,4 @@
-//! What a member tells about itself, for the admin port, metrics and the log.
+//! The status and events that a server reports, for the admin port, metrics and the log.
 
 use std::sync::Arc;
 
@@ -12,21 +12,21 @@ use crate::db::HistoryState;
 use crate::ensemble::Configs;
 use crate::time::Mono;
 
-/// Phase of a role (`QuorumPeer.ZabState`).
+/// The Zab phase that a server is in (Apache's `QuorumPeer.ZabState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// Looking for a leader.
     Election,
-    /// Agreeing on an epoch.
+    /// Leader and learners agree on a new epoch.
     Discovery,
-    /// Synchronizing histories.
+    /// The leader brings its learners in sync with its history.
     Synchronization,
-    /// Serving.
+    /// The server replicates transactions and serves clients.
     Broadcast,
 }
 
 impl Phase {
-    /// Lower-case name.
+    /// The phase's name in lower case, for logs and status pages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -38,33 +38,34 @@ impl Phase {
     }
 }
 
-/// A learner as its leader sees it.
+/// The status of a learner, as seen by its leader or observer master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LearnerStatus {
-    /// Id of the server.
+    /// The learner's server id.
     pub sid: Sid,
-    /// Whether its acknowledgements count.
+    /// Whether the learner's acknowledgements count towards a quorum.
     pub voter: bool,
-    /// Whether it came to observe; else it follows, be it without a vote.
+    /// Whether the learner connected as an observer. Otherwise it is a follower, possibly without a vote.
     pub observer: bool,
-    /// Whether it finished synchronization.
+    /// Whether the learner has finished synchronization.
     pub synced: bool,
-    /// Proposals that are not committed and that it has not acknowledged; 0 for observers.
+    /// Number of uncommitted proposals that the learner has not acknowledged; 0 for observers.
     pub lag: u64,
-    /// Transactions that it is not known to have: what a follower has not acknowledged, what an observer
-    /// had not received when it answered last; as far as they are of this epoch.
+    /// Number of transactions of the current epoch that the learner is not known to have: those that a follower has not
+    /// acknowledged, or that an observer had not received at its last ping reply.
     pub lag_txns: u64,
-    /// How late an observer that is behind was with its last answer, ms.
+    /// For an observer that is behind, the delay of its last ping reply in ms.
     pub late_ms: u64,
-    /// When the oldest was sent that it has not confirmed; while it is being synchronized, when it
-    /// connected. `None`: nothing is overdue.
+    /// The time at which the learner's oldest unconfirmed message was sent or, during synchronization, at which it
+    /// connected. `None` if nothing is outstanding.
     pub waits_since: Option<Mono>,
-    /// How it was synchronized; `None`: it has not been yet.
+    /// The details of the learner's synchronization; `None` if it has not been sent one yet.
     pub sync: Option<Synchronization>,
 }
 
 impl LearnerStatus {
-    /// The age of the oldest that it is not known to have, ms; 0 when it is in sync.
+    /// The learner's replication lag in ms: the age of the oldest data that it has not confirmed, or 0 if it is in
+    /// sync.
     #[must_use]
     pub fn lag_ms(&self, now: Mono) -> u64 {
         let age = self.waits_since.map_or(0, |at| now.since(at).as_millis());
@@ -72,37 +73,37 @@ impl LearnerStatus {
     }
 }
 
-/// What a voter said last to a server that looks for a leader.
+/// The last vote that a looking server received from one voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VoteStatus {
-    /// What it is itself.
+    /// The voter's own server state.
     pub state: ServerState,
-    /// In which round it voted.
+    /// The election round of the vote.
     pub round: Round,
-    /// For whom; `None`: for nobody.
+    /// The candidate that the vote is for; `None` if it is for no server.
     pub leader: Option<Sid>,
-    /// currentEpoch of that one.
+    /// The candidate's `currentEpoch`.
     pub epoch: Option<Epoch>,
-    /// Its last transaction.
+    /// The candidate's last zxid.
     pub zxid: Option<Zxid>,
 }
 
-/// A voter in an election.
+/// The status of one voter in an election, as seen by this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VoterStatus {
-    /// Id of the server.
+    /// The voter's server id.
     pub sid: Sid,
-    /// Whether it is this server.
+    /// Whether the voter is this server itself.
     pub here: bool,
-    /// Its last vote; `None`: it said nothing since this server looks for a leader.
+    /// The voter's last vote; `None` if it has sent none since this server began looking for a leader.
     pub vote: Option<VoteStatus>,
-    /// When it was heard last, in whichever way; else when this server started.
+    /// The time of the last message of any kind from the voter, or this server's start time if there was none.
     pub heard_at: Mono,
 }
 
 impl VoterStatus {
-    /// For how long it has not been reached, ms; `None` when it takes part. Whoever does says so every few
-    /// seconds.
+    /// Returns for how many ms the voter has been silent. `None` if it is this server or takes part in the election, in
+    /// which case it repeats its vote every few seconds.
     #[must_use]
     pub fn unreachable_ms(&self, now: Mono) -> Option<u64> {
         let silent_ms = now.as_ms().saturating_sub(self.heard_at.as_ms());
@@ -111,66 +112,66 @@ impl VoterStatus {
     }
 }
 
-/// Longest time between two votes of a server that takes part in an election, with some slack, ms.
+/// Maximum interval in ms between two votes of a server that takes part in an election, with some slack.
 const VOTES_EACH_MS: u64 = 7_000;
 
-/// An election as one of the servers in it sees it.
+/// The status of an election, as seen by this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ElectionStatus {
-    /// The round (`electionEpoch`).
+    /// The election round (Apache's `electionEpoch`).
     pub round: Round,
-    /// Since when this server looks for a leader.
+    /// The time at which this server began looking for a leader.
     pub since: Mono,
-    /// The voters by their ids.
+    /// The voters, ordered by server id.
     pub voters: Vec<VoterStatus>,
 }
 
-/// How a learner was synchronized.
+/// The method and size of one learner's synchronization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Synchronization {
-    /// "DIFF", "DIFF from the log", "TRUNC" or "SNAP".
+    /// The method: "DIFF", "DIFF from the log", "TRUNC" or "SNAP".
     pub how: &'static str,
-    /// Transactions that it was sent.
+    /// Number of transactions sent to the learner.
     pub txns: u64,
-    /// Bytes of them, or of the snapshot.
+    /// Size of the transactions or of the snapshot sent to the learner, in bytes.
     pub bytes: u64,
 }
 
-/// How a learner is synchronized.
+/// The two kinds of synchronization that metrics distinguish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncKind {
-    /// By what it lacks, or by cutting what it has too much.
+    /// DIFF or TRUNC: the learner receives the transactions that it lacks, possibly after truncating its log.
     Diff,
-    /// By the whole state.
+    /// SNAP: the learner receives a snapshot of the whole state.
     Snap,
 }
 
-/// A picture of the member at one moment.
+/// A point-in-time snapshot of a server's status.
 #[derive(Debug, Clone)]
 pub struct Status {
-    /// Own id.
+    /// This server's id.
     pub sid: Sid,
-    /// Whether there is an ensemble at all.
+    /// Whether this server runs standalone, without an ensemble.
     pub standalone: bool,
-    /// Role.
+    /// The server's role: looking, following, observing or leading.
     pub state: ServerState,
-    /// Phase of the role.
+    /// The Zab phase that the server is in.
     pub phase: Phase,
-    /// Whether clients are served.
+    /// Whether the server is serving clients under an established leader.
     pub serving: bool,
-    /// Whether clients that asked for it may read, without a quorum.
+    /// Whether the server is in read-only mode, serving reads without a quorum.
     pub read_only: bool,
-    /// Whether its voice counts in elections; not while its history may be incomplete.
+    /// Whether this server may vote in elections: it is a voter and its history is complete.
     pub has_vote: bool,
-    /// Whether it has all that it ever acknowledged.
+    /// Whether this server still has every transaction that it ever acknowledged.
     pub history: HistoryState,
-    /// Whether it is in no config that is in force: it follows without a vote.
+    /// Whether this server is a joining member: it is not in the config yet, and replicates without a vote.
     pub joining: bool,
-    /// The leader that is followed, or that this is.
+    /// The current leader, which may be this server; `None` during an election.
     pub leader: Option<Sid>,
-    /// currentEpoch.
+    /// This server's `currentEpoch`.
     pub epoch: Epoch,
-    /// Last transaction handed to the log.
+    /// The last zxid submitted to the log, durable or not.
     pub zxid_logged: Zxid,
     /// Last transaction known to be committed.
     pub zxid_committed: Zxid,
@@ -186,58 +187,58 @@ pub struct Status {
     pub ephemerals: u64,
     /// Number of global sessions.
     pub sessions: u64,
-    /// Number of sessions that only this server knows.
+    /// Number of local sessions, which only this server knows.
     pub local_sessions: u64,
-    /// Client connections with a session here.
+    /// Number of client connections to this server that have a session.
     pub connections: u64,
-    /// Watches here.
+    /// Number of watches on this server.
     pub watches: u64,
-    /// Client requests that wait for an answer here.
+    /// Number of client requests on this server that await a reply.
     pub outstanding: u64,
-    /// As leader: proposals that are not committed.
+    /// On a leader, the number of proposals that are not yet committed.
     pub proposals_outstanding: u64,
-    /// As leader: syncs of clients that wait for a commit.
+    /// On a leader, the number of `sync` requests that wait for a quorum's confirmation or for a commit.
     pub pending_syncs: u64,
-    /// Since when the disk has had work and completed none; `None` while it is idle.
+    /// The time since which the disk has had work without completing any; `None` while it is idle.
     pub disk_busy_since: Option<Mono>,
     /// Bytes of transactions that wait for the disk.
     pub disk_backlog_bytes: u64,
-    /// Transactions since a snapshot was begun, or since the start.
+    /// Number of transactions logged since the last snapshot began, or since startup.
     pub txns_since_snapshot: u64,
-    /// Transactions that are kept in memory for learners.
+    /// Number of recent transactions kept in memory to synchronize learners.
     pub txns_in_memory: u64,
-    /// As leader: the learners.
+    /// The connected learners: on a leader its followers and observers, on an observer master its observers.
     pub learners: Vec<LearnerStatus>,
-    /// Transactions whose digest did not match the tree after applying them.
+    /// Number of transactions after which this server's tree digest differed from the leader's.
     pub digest_mismatches: u64,
-    /// The configs that it knows; `None` when there is no ensemble.
+    /// The committed and proposed configs; `None` in standalone mode.
     pub configs: Option<Configs>,
-    /// The config that its leader sent when it synchronized this server. With static members it may differ from
-    /// this server's own.
+    /// The config that the leader sent when it synchronized this server. With static membership it may differ from this
+    /// server's own.
     pub leader_config: Option<Membership>,
-    /// The election, while it looks for a leader.
+    /// The status of the election, while this server is looking for a leader.
     pub election: Option<ElectionStatus>,
 }
 
-/// Why a connection that was held while there was no leader closed at last.
+/// The reason why a suspended client connection was closed instead of resumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldEnd {
     /// There was no leader for too long.
     Time,
-    /// More requests than may be held.
+    /// The queued requests exceeded `quorate.hold.requestsMax`.
     Requests,
-    /// More bytes of requests than may be held.
+    /// The size of the queued requests exceeded `quorate.hold.bytesMax`.
     Bytes,
-    /// Nobody can tell what came of a write, or which events were missed.
+    /// The outcome of a write, or the watch events that the client missed, cannot be determined.
     Unknowable,
-    /// The next leader does not know the session.
+    /// The new leader does not know the session.
     SessionGone,
     /// The session has moved to another server, or there is no evidence that it has not.
     Moved,
 }
 
 impl HoldEnd {
-    /// All, for counters.
+    /// Every variant, for registering one counter each.
     pub const ALL: [Self; 6] = [
         Self::Time,
         Self::Requests,
@@ -247,7 +248,7 @@ impl HoldEnd {
         Self::Moved,
     ];
 
-    /// For the log.
+    /// A description of the reason, for the log.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -267,7 +268,7 @@ impl HoldEnd {
         }
     }
 
-    /// For metrics.
+    /// The reason's label value in metrics.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -281,60 +282,60 @@ impl HoldEnd {
     }
 }
 
-/// What clients may leave here only so much of ([`crate::config::ClientLimits`]).
+/// A limit of [`crate::config::ClientLimits`] that was reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientLimit {
-    /// Answers that come to be at once: a connection that asked for more closes.
+    /// The bytes of replies and notifications that one input may produce. The connection that exceeded them is closed.
     Replies,
-    /// Bytes of watches: a watch was refused, or a client that brought too many with it.
+    /// The memory of all watches. A new watch was refused, or a reconnecting client that restored too many.
     Watches,
-    /// Sessions: a new one was refused.
+    /// The number of sessions. A new session was refused.
     Sessions,
 }
 
-/// Why a request was refused for its size.
+/// The size limit for which a request was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Oversized {
-    /// Its transaction could exceed [`crate::config::ClientLimits::txn_bytes`].
+    /// The request's transaction could exceed [`crate::config::ClientLimits::txn_bytes`].
     Transaction,
-    /// Its reply would exceed [`crate::config::ClientLimits::replies_bytes`].
+    /// The request's reply would exceed [`crate::config::ClientLimits::replies_bytes`].
     Reply,
-    /// The ACL checks and quota recounts of a multi take too long.
+    /// The ACL checks and quota recounts of a multi would take too long.
     Work,
-    /// It would give its connection too many identities, or too long ones.
+    /// The authentication would give the connection too many identities, or too long ones.
     Identities,
 }
 
-/// What a client hears that names the ensemble which it wants.
+/// The result of checking the name that a client sends with the `ensemble` authentication scheme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnsembleName {
-    /// It is this one.
+    /// The client named this ensemble.
     Known,
-    /// It is another one: the connection closes.
+    /// The client named a different ensemble, so its connection is closed.
     Other,
-    /// It names none, or this one has no name.
+    /// The client sent no name, or this ensemble has no `ensembleAuthName`.
     Unchecked,
 }
 
-/// Why there was an election, or a leader without one.
+/// The cause of an election, or of a change of leader without one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ElectionCause {
     /// This server started.
     Start,
-    /// It lost its leader.
+    /// This server lost its leader.
     LeaderLost,
-    /// It led, and lost its followers.
+    /// This server was the leader and lost its quorum.
     QuorumLost,
     /// The leadership was transferred.
     Transfer,
-    /// The zxids of an epoch were used up.
+    /// The zxid counter of the epoch was nearly exhausted.
     RollOver,
-    /// A change of the membership.
+    /// A reconfiguration changed the membership.
     Reconfig,
 }
 
 impl ElectionCause {
-    /// All, for counters.
+    /// Every variant, for registering one counter each.
     pub const ALL: [Self; 6] = [
         Self::Start,
         Self::LeaderLost,
@@ -344,7 +345,7 @@ impl ElectionCause {
         Self::Reconfig,
     ];
 
-    /// For metrics.
+    /// The cause's label value in metrics.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -358,239 +359,251 @@ impl ElectionCause {
     }
 }
 
-/// Something that an operator may want to see in the log or counted.
+/// An event that the core reports to the shell.
+///
+/// Most events only feed logs, metrics, traces and status pages. Some are replies to control inputs, which the shell
+/// must pass on to the task that waits for them:
+///
+/// - `Transferred`, `TransferFailed` and `TransferRefused` complete [`crate::Input::Transfer`].
+/// - `Bootstrapped` and `BootstrapRefused` complete [`crate::Input::Bootstrap`].
+/// - `MayLeave` completes [`crate::Input::Leave`], and lets the shutdown continue.
+///
+/// `Audited` is the source of the audit log. The core itself expects no response to any event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerEvent {
-    /// A role or phase began.
+    /// This server entered a new role or Zab phase.
     Phase {
-        /// Role.
+        /// The server's role: looking, following, observing or leading.
         state: ServerState,
-        /// Phase.
+        /// The Zab phase that began.
         phase: Phase,
-        /// Leader, if known.
+        /// The current leader, if known.
         leader: Option<Sid>,
     },
-    /// An election ended after so many ms.
+    /// A leader was chosen, by an election, a leadership transfer or a reconfiguration.
     Elected {
-        /// The winner.
+        /// The id of the chosen leader.
         leader: Sid,
-        /// Time spent looking, ms.
+        /// Duration of the election in ms; 0 if none was held.
         took_ms: u64,
-        /// Why there was one.
+        /// The cause of the change of leader.
         cause: ElectionCause,
-        /// The votes; `None`: the leadership was transferred without any.
+        /// The final votes; `None` if the leader was chosen without an election.
         election: Option<Box<ElectionStatus>>,
     },
-    /// Nobody is elected yet: said at intervals that grow.
+    /// The election has not produced a leader yet. Emitted at growing intervals.
     ElectionGoesOn {
-        /// What is known of it.
+        /// The votes that this server has seen so far.
         election: Box<ElectionStatus>,
-        /// The time of this process.
+        /// The monotonic time of this event.
         at: Mono,
     },
-    /// A role ended.
+    /// This server stopped leading, following or observing.
     RoleLost {
-        /// State of the server in that role.
+        /// The role that ended.
         state: ServerState,
-        /// The reason.
+        /// The reason why the role ended.
         why: String,
     },
     /// A learner was synchronized.
     Synchronized {
         /// The id of the learner.
         sid: Sid,
-        /// How it was synchronized.
+        /// The method and size of the synchronization.
         sync: Synchronization,
     },
-    /// So many learners are being synchronized in this way: said when one begins, and when one is.
+    /// The number of synchronizations of one kind in progress. Emitted when one starts or finishes.
     SyncsUnderWay {
-        /// DIFF, TRUNC or SNAP.
+        /// The kind of synchronization that is counted: DIFF (including TRUNC) or SNAP.
         kind: SyncKind,
-        /// Learners.
+        /// Number of learners that are being synchronized by this method.
         count: u64,
     },
-    /// An event was sent to those who watch for it.
+    /// A watch notification was sent to clients.
     WatchesFired {
-        /// Type of the event.
+        /// The type of the watch event.
         kind: EventKind,
-        /// Connections that are notified.
+        /// Number of connections that were notified.
         count: u64,
     },
-    /// A client of this server read in a namespace.
+    /// A client of this server read from a namespace (top-level znode).
     Read {
-        /// First part of the path.
+        /// The first component of the path that was read.
         namespace: Arc<str>,
-        /// Lengths of path, Stat, and data or names of children, bytes.
+        /// Bytes read: the path, the Stat, and the data or the names of the children.
         bytes: u64,
     },
-    /// Something was written in a namespace, by whomever.
+    /// Znodes in a namespace (top-level znode) were written, by a client of any server.
     Wrote {
-        /// First part of the path.
+        /// The first component of the paths that were written.
         namespace: Arc<str>,
-        /// Lengths of paths and data, bytes.
+        /// Bytes written: the total length of the paths and data.
         bytes: u64,
-        /// The number of changes that `bytes` adds up.
+        /// Number of znode changes that `bytes` covers.
         count: u64,
     },
-    /// The node of a namespace itself was deleted.
+    /// A top-level znode was deleted, so its namespace no longer exists.
     NamespaceGone {
         /// Name of the namespace.
         namespace: Arc<str>,
     },
-    /// As leader: a write was refused for a hard quota.
+    /// This leader refused a write that would exceed a hard quota.
     QuotaExceeded {
-        /// First part of the path.
+        /// The first component of the path whose quota was exceeded.
         namespace: Arc<str>,
     },
-    /// As leader: a proposal changes nodes. They count as changed from here on.
+    /// This leader proposed changes to znodes, which are outstanding until they are applied.
     ChangesProposed {
-        /// How many.
+        /// Number of outstanding changes that the proposal added.
         count: u64,
     },
-    /// As leader: what proposals changed is in the tree.
+    /// This leader applied outstanding changes to its tree.
     ChangesApplied {
-        /// Nodes, as they were counted when they were proposed.
+        /// Number of changes applied, counted as in `ChangesProposed`.
         count: u64,
     },
-    /// A client named the ensemble that it wants.
+    /// A client sent an ensemble name with the `ensemble` authentication scheme.
     EnsembleNamed {
-        /// What it hears.
+        /// The result of comparing the client's name with this ensemble's.
         name: EnsembleName,
     },
-    /// As leader: the members stay as they are, though a client asked for others.
+    /// This leader refused a client's reconfig request, so the membership is unchanged.
     ReconfigRefused {
-        /// Address of the client; empty: unknown.
+        /// The client's IP address; empty if unknown.
         client: String,
-        /// For the log.
+        /// The reason for the refusal, for the log.
         why: String,
     },
-    /// A session timed out.
+    /// A global session expired.
     SessionExpired {
         /// Id of the session.
         session: SessionId,
     },
-    /// A session that only this server knew timed out.
+    /// A local session, known only to this server, expired.
     LocalSessionExpired {
         /// Id of the session.
         session: SessionId,
     },
-    /// This leader transferred the leadership.
+    /// This leader transferred its leadership. A reply to [`crate::Input::Transfer`], also emitted for transfers that
+    /// the core starts itself.
     Transferred {
-        /// To whom.
+        /// The id of the next leader.
         to: Sid,
     },
-    /// A leadership transfer did not come to be; the leader is the same.
+    /// A leadership transfer was started but failed; the leader is unchanged.
     TransferFailed {
-        /// The reason.
+        /// The reason why the transfer failed.
         why: &'static str,
     },
-    /// A leadership transfer that was asked for cannot be.
+    /// A requested leadership transfer was refused and never started.
     TransferRefused {
-        /// The reason.
+        /// The reason why the transfer was refused.
         why: String,
     },
-    /// The empty directory of this server is vouched for, durably: its vote counts.
+    /// The successful reply to [`crate::Input::Bootstrap`]: this server's history durably counts as complete, so it may
+    /// vote.
     Formed,
-    /// This server's directory cannot be vouched for.
+    /// The negative reply to [`crate::Input::Bootstrap`]: this server cannot be bootstrapped.
     FormRefused {
-        /// The reason.
+        /// The reason why the bootstrap was refused.
         why: String,
     },
-    /// A quorum follows the leader without this server, which is about to stop.
+    /// The reply to [`crate::Input::Leave`]: the leader has a quorum without this server, which can now stop.
     MayLeave,
-    /// There is as much as there may be, and one more was refused.
+    /// A reply, watch or session was refused because a client limit is reached.
     LimitReached {
-        /// Of what.
+        /// The limit that was reached.
         limit: ClientLimit,
     },
     /// A request was refused for its size.
     RequestRefused {
-        /// Its session.
+        /// The session that sent the request.
         session: SessionId,
-        /// The limit that it exceeds.
+        /// The size limit that the request exceeds.
         limit: Oversized,
     },
-    /// This server gives up its role, because the others do not wait for its disk.
+    /// This server gives up its role because its disk is stalled (as leader) or too far behind the quorum (as learner).
     DiskTooSlow {
-        /// The role.
+        /// The role that the server gives up.
         state: ServerState,
     },
-    /// This server has failed to lead, and lets the others elect a leader without it first.
+    /// This server failed to lead, and abstains at first so that the others can elect a leader without it.
     StandsBack,
-    /// A connection that was held without a leader closed.
+    /// A suspended client connection was closed instead of resumed.
     HoldEnded {
-        /// The reason.
+        /// The reason why the connection was closed.
         why: HoldEnd,
     },
-    /// A connection that was held goes on under the next leader.
+    /// A suspended client connection resumed under the new leader.
     WentOn {
-        /// Whose session.
+        /// The connection's session.
         session: SessionId,
-        /// Its time-out, ms.
+        /// The session's timeout in ms.
         timeout_ms: i32,
-        /// Requests that were asked again.
+        /// Number of in-flight requests that were resubmitted to the new leader.
         again: u64,
-        /// Requests that came in the meantime.
+        /// Number of requests that were queued while the connection was suspended.
         held: u64,
     },
-    /// Clients that asked for it may read without a quorum, or no longer.
+    /// Read-only mode began or ended.
     ReadOnly {
-        /// Whether they may.
+        /// True if read-only mode began, false if it ended.
         serving: bool,
     },
-    /// The tree is not what the leader said it would be after this transaction.
+    /// After a transaction, this server's tree digest differs from the one that the leader computed.
     DigestMismatch {
-        /// The transaction.
+        /// The zxid of the transaction after which the digests differ.
         zxid: Zxid,
-        /// Leader's.
+        /// The tree digest that the leader put into the transaction.
         expected: u64,
-        /// Ours.
+        /// The digest of this server's tree.
         found: u64,
     },
-    /// The data of this server is not that of a quorum; said by itself and by the leader.
+    /// A server's data differs from the quorum's and will be replaced. Emitted by that server and by its leader.
     Outvoted {
         /// The server whose data differs.
         sid: Sid,
     },
-    /// The leader has another running server with this server's id.
+    /// The leader reports that another running server has this server's id.
     DuplicateId {
-        /// True if this server stays out of the ensemble until it is restarted. A server without a vote tries again.
+        /// True if this server stays out of the ensemble until it is restarted. A server without a vote retries
+        /// instead.
         fenced: bool,
     },
     /// This server has refused a learner whose id belongs to another running server.
     DuplicateRefused {
-        /// That id.
+        /// The duplicated server id.
         sid: Sid,
     },
-    /// This server's data is from a later epoch than that of a live quorum: it was restored, or copied from another
+    /// This server's data is from a later epoch than the live quorum's: it was restored, or copied from another
     /// ensemble. [`PeerEvent::Outvoted`] follows.
     ForeignHistory,
-    /// This server starts with a restored backup. It supports only leaders that start with one, too.
+    /// This server starts from a restored backup. It supports only leaders that also start from one.
     StartsRestored,
-    /// Servers have different data, and no quorum has the same.
+    /// The servers' tree digests differ, and no quorum agrees on one digest.
     NobodyIsRight {
-        /// Digests of the trees of those that answered.
+        /// The tree digest of each server that answered.
         digests: Vec<(Sid, u64)>,
     },
-    /// A config of the ensemble is in force.
+    /// A new config of the ensemble was committed and took effect.
     ConfigInForce {
-        /// Its version.
+        /// The version of the new config.
         version: i64,
-        /// Its members.
+        /// The lines of the new config, comma-separated.
         members: String,
     },
-    /// Something for the audit log; said where that was asked for only.
+    /// An entry for the audit log. Emitted only if `PeerConfig::audit` is set.
     Audited(Box<Audited>),
     /// A transaction was applied.
     Applied {
-        /// The transaction.
+        /// The zxid of the applied transaction.
         zxid: Zxid,
-        /// Digest of the tree after it.
+        /// The tree digest after the transaction.
         digest: u64,
-        /// When it was proposed by the leader's wall clock, ms since the Unix epoch; `None` when it came
-        /// with the history of a leader and not by live traffic.
+        /// The leader's wall-clock time of the proposal, in ms since the Unix epoch. `None` if the transaction was
+        /// applied as part of a new leader's history instead of live traffic.
         proposed_ms: Option<i64>,
-        /// Whether a client of this server asked for it.
+        /// Whether the transaction's session is connected to this server.
         asked_here: bool,
     },
 }

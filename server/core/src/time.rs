@@ -1,42 +1,43 @@
-//! Time as the core sees it: an argument.
+//! Time types. The core has no clock: the shell passes the time with each input.
 
 use std::time::Duration;
 
-/// Monotonic time since an arbitrary start, millisecond resolution.
+/// A monotonic timestamp: milliseconds since an arbitrary origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Mono(u64);
 
 impl Mono {
-    /// `ms` milliseconds after the start.
+    /// Creates the timestamp `ms` milliseconds after the origin.
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Milliseconds since the start.
+    /// Milliseconds since the origin.
     #[must_use]
     pub const fn as_ms(self) -> u64 {
         self.0
     }
 
-    /// This much later.
+    /// Returns the timestamp `ms` milliseconds later, saturating on overflow.
     #[must_use]
     pub const fn plus(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
 
-    /// Time since `earlier`; zero when that is later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is after `self`.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// What the clocks say when an input is handled.
+/// The readings of both clocks at the moment an input is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// For every decision.
+    /// The monotonic clock, used for all timeouts and deadlines.
     pub mono: Mono,
-    /// Wall clock, ms since the Unix epoch: for transactions, session ids and the first epoch after a restore.
+    /// The wall clock in ms since the Unix epoch, used for transaction timestamps, session ids and the first epoch
+    /// after a restore.
     pub wall_ms: i64,
 }

@@ -1,6 +1,6 @@
-//! The ACL table: each list is stored once and nodes carry its number (`ReferenceCountedACLCache`).
+//! The ACL table: each distinct ACL is stored once, and znodes refer to it by id (Apache's `ReferenceCountedACLCache`).
 //!
-//! Numbers are local to a server and to a snapshot. A list leaves the table with the last node that uses it.
+//! Ids are local to one server and its snapshots. An ACL is removed with the last znode that uses it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use zk_wire::snapshot::ACL_OPEN_UNSAFE;
 
 use super::paged::{Begin, PagedMap};
 
-/// A list, or `None`: open to everyone without an entry in the table.
+/// A shared ACL. `None` means open to everyone, which needs no entry in the ACL table.
 pub type AclList = Option<Arc<[Acl]>>;
 
-/// The comparisons that check one identity against a list. A long name counts as several, and so does an address,
-/// which is parsed each time.
+/// Estimates the cost, in comparisons, of checking one identity against `list`. A long id counts as several, and so
+/// does an IP address, which is parsed at each check.
 pub(crate) fn acl_weight(list: &[Acl]) -> u64 {
     let weight = |Acl { id, .. }: &Acl| {
         let least = if id.scheme.as_deref() == Some("ip") {
@@ -27,21 +27,21 @@ pub(crate) fn acl_weight(list: &[Acl]) -> u64 {
     list.iter().map(weight).sum::<usize>() as u64
 }
 
-/// Lists by number and numbers by list.
+/// Interned, reference-counted ACLs, indexed by id and by content.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclTable {
-    // Shared between copies of a state, and copied when a list comes or goes, which is rare.
+    // Both maps are shared between clones and copied only when an ACL is added or removed, which is rare.
     by_id: Arc<BTreeMap<i64, Arc<[Acl]>>>,
     by_list: Arc<BTreeMap<Arc<[Acl]>, i64>>,
-    /// How many nodes use each number.
+    /// The number of znodes that use each ACL id.
     uses: PagedMap,
     last_id: i64,
-    /// Invariant: no list in the table has a greater [`acl_weight`]. It never decreases.
+    /// An upper bound on the [`acl_weight`] of every ACL in the table. It never decreases.
     weight_max: u64,
 }
 
 impl AclTable {
-    /// The number of a list for one more node that uses it; a new list gets one.
+    /// Interns `list`, increments its reference count and returns its id.
     pub(super) fn take(&mut self, list: Option<&[Acl]>) -> i64 {
         let Some(list) = list else {
             return ACL_OPEN_UNSAFE;
@@ -57,26 +57,26 @@ impl AclTable {
         id
     }
 
-    /// One node less uses this number.
+    /// Decrements the reference count of `id`, and removes the ACL when it reaches zero.
     pub(super) fn release(&mut self, id: i64) {
         if self.count(id, -1) == 0 {
             self.forget(id);
         }
     }
 
-    /// Whether a node of a snapshot may have this number.
+    /// Whether `id` is in the table or is the id of the open ACL.
     pub(super) fn knows(&self, id: i64) -> bool {
         id == ACL_OPEN_UNSAFE || self.by_id.contains_key(&id)
     }
 
-    /// So many more nodes of a snapshot use this number.
+    /// Adds `nodes` references to `id` while a snapshot is loaded.
     pub(super) fn retain(&mut self, id: i64, nodes: u32) {
         if nodes > 0 {
             self.count(id, i64::from(nodes));
         }
     }
 
-    /// Takes over a row of a snapshot.
+    /// Inserts an ACL under the given id, without any references.
     pub(super) fn load(&mut self, id: i64, list: Arc<[Acl]>) {
         self.weight_max = self.weight_max.max(acl_weight(&list));
         Arc::make_mut(&mut self.by_id).insert(id, Arc::clone(&list));
@@ -84,7 +84,7 @@ impl AclTable {
         self.last_id = self.last_id.max(id);
     }
 
-    /// Forgets the rows of a snapshot that none of its nodes uses.
+    /// Removes the ACLs that no znode of the loaded snapshot uses.
     pub(super) fn finish_load(&mut self) {
         let unused = |id: &i64| self.uses.get(&id.to_be_bytes()).is_none();
         let unused: Vec<i64> = self.by_id.keys().copied().filter(unused).collect();
@@ -102,7 +102,7 @@ impl AclTable {
         }
     }
 
-    /// Changes how many nodes use a number, and tells how many do.
+    /// Adds `change` to the reference count of `id` and returns the new count.
     fn count(&mut self, id: i64, change: i64) -> i64 {
         if id == ACL_OPEN_UNSAFE {
             return 1;
@@ -123,27 +123,27 @@ impl AclTable {
         after.unwrap_or(change)
     }
 
-    /// The list with this number; open when there is none.
+    /// Returns the ACL with this id, or `None` (open to everyone) if the table has no such id.
     pub(super) fn list(&self, id: i64) -> AclList {
         self.by_id.get(&id).cloned()
     }
 
-    /// The same, borrowed.
+    /// Borrows the ACL with this id, without cloning its `Arc`.
     pub(super) fn in_place(&self, id: i64) -> Option<&[Acl]> {
         self.by_id.get(&id).map(Arc::as_ref)
     }
 
-    /// An upper bound of the [`acl_weight`] of every list.
+    /// An upper bound on the [`acl_weight`] of any ACL in the table.
     pub(super) fn weight_max(&self) -> u64 {
         self.weight_max
     }
 
-    /// Number of rows.
+    /// Number of distinct ACLs.
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// The rows from this number on.
+    /// Iterates over the ACLs in id order, starting at id `first`.
     pub(super) fn rows_from(&self, first: i64) -> impl Iterator<Item = (i64, &[Acl])> {
         let rows = self.by_id.range(first..);
         rows.map(|(id, list)| (*id, list.as_ref()))

@@ -1,8 +1,8 @@
-//! Applies transactions: one arm per type, total, cannot fail.
+//! Applies transactions to the database. Mirrors Apache's `DataTree.processTxn`.
 //!
-//! A transaction that does not fit the tree (during replay over a state that has its effect already)
-//! changes what is left to change and says so in its outcome; what it does then is what Apache
-//! 3.9 does, because the digest of every member depends on it (`DataTree.processTxn`).
+//! Applying never fails. A transaction may not match the tree, for example when it is replayed over a fuzzy snapshot
+//! that already has its effect. It then makes the changes that are still missing and reports an error in its outcome.
+//! Those cases must behave exactly as in Apache ZooKeeper 3.9, because all members must compute the same digest.
 
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
@@ -14,74 +14,74 @@ use super::node::{Head, client_stat, container_owner, ttl_of, ttl_owner};
 use super::path::parent_of;
 use super::{Database, node_digest, restated_digest};
 
-/// Ephemerals that are deleted at a time when a closeSession does not list them.
+/// Number of ephemeral nodes that a closeSession deletes per batch.
 const SLICE_LEN: usize = 1024;
 
-/// A change of one node that watches may be interested in, in the order of the transaction.
+/// A change to one znode that may trigger watches. A transaction's changes are reported in order.
 ///
-/// With the ACLs of that moment, which decide who may be notified.
+/// Each change carries the ACLs at that moment, which decide which clients may be notified.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// The node appeared.
+    /// A znode was created.
     Created {
         /// Path of the node.
         path: String,
-        /// Length of its data.
+        /// Length of the node's data, in bytes.
         data_len: u64,
-        /// Its ACL.
+        /// ACL of the new node.
         acl: AclList,
-        /// That of its parent.
+        /// ACL of the parent node.
         parent_acl: AclList,
     },
-    /// The node went.
+    /// A znode was deleted.
     Deleted {
         /// Path of the node.
         path: String,
-        /// Its ACL.
+        /// ACL of the deleted node.
         acl: AclList,
-        /// That of its parent.
+        /// ACL of the parent node.
         parent_acl: AclList,
     },
-    /// Its data was set, be it to the same bytes.
+    /// A znode's data was set, even if to the same bytes.
     DataSet {
         /// Path of the node.
         path: String,
         /// Length of the new data.
         data_len: u64,
-        /// Its ACL.
+        /// ACL of the node.
         acl: AclList,
     },
 }
 
-/// What came of a transaction, for the reply to the client.
+/// The result of applying a transaction, from which the reply to the client is built.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TxnOutcome {
-    /// A session began.
+    /// A session was created.
     SessionCreated,
-    /// A session ended.
+    /// A session was closed or expired.
     SessionClosed,
     /// A node was created.
     Created {
-        /// Final path.
+        /// Path of the new node, including any sequence suffix.
         path: String,
-        /// Its Stat.
+        /// Stat of the new node.
         stat: Stat,
-        /// Whether the client wants the Stat.
+        /// Whether the reply to the client includes the Stat.
         create2: bool,
     },
     /// A node was deleted.
     Deleted,
-    /// Data was set.
+    /// A node's data was set; carries its new Stat.
     DataSet(Stat),
-    /// The membership was changed to this.
+    /// The membership was changed; carries the new config text and the Stat of the config node.
     Reconfigured(Option<Bytes>, Stat),
-    /// An ACL was set.
+    /// A node's ACL was set; carries its new Stat.
     AclSet(Stat),
-    /// A check held.
+    /// A version check in a multi succeeded.
     Checked,
-    /// The request failed with this code.
+    /// The request failed with this ZooKeeper error code.
     Failed(i32),
-    /// One outcome per operation.
+    /// The outcomes of a multi, one per operation.
     Multi(Vec<TxnOutcome>),
 }
 
@@ -91,7 +91,7 @@ impl TxnOutcome {
     }
 }
 
-/// Header fields that operations need.
+/// The fields of the transaction header that its operations need.
 #[derive(Clone, Copy)]
 struct Ctx {
     session: SessionId,
@@ -110,7 +110,7 @@ impl Ctx {
 }
 
 impl Database {
-    /// Applies one transaction and collects what changed.
+    /// Applies one transaction and appends the resulting znode changes to `changes`.
     pub fn apply(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> TxnOutcome {
         let header = &txn.header;
         let ctx = Ctx::of(header);
@@ -171,7 +171,7 @@ impl Database {
         }
     }
 
-    /// Changes what is kept of a node beside its data, and keeps the digest right.
+    /// Edits a znode's metadata and updates the node and tree digests.
     fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
         let digest = &mut self.digest;
         self.tree.edit(path, |head| {
@@ -182,7 +182,8 @@ impl Database {
         });
     }
 
-    /// Gives a node other data, and keeps digest and data size right; its length before and what it is then.
+    /// Replaces a znode's data and updates the digests and the total data size. Returns the old data length and the new
+    /// header, or `None` if the node does not exist.
     pub(super) fn write(
         &mut self,
         path: &str,
@@ -202,7 +203,8 @@ impl Database {
         found
     }
 
-    /// Adds a node below a parent that is there and has to count it; `None`: it is there already.
+    /// Adds a znode and returns its header, or `None` if it already exists. The parent must exist, and the caller
+    /// updates the parent's child count.
     pub(super) fn add(
         &mut self,
         path: &str,
@@ -218,7 +220,8 @@ impl Database {
         Some(head)
     }
 
-    /// The head of a node without children.
+    /// Builds the header of a new, childless znode. An owner that looks like a TTL marker is a session if the session
+    /// table has it.
     pub(super) fn new_head(
         &self,
         path: &str,
@@ -233,7 +236,7 @@ impl Database {
         head
     }
 
-    /// Notes what the state has of a new node beside the tree.
+    /// Adds a new znode to the data size, the tree digest, and the index of ephemeral or of container and TTL nodes.
     pub(super) fn count_in(&mut self, path: &str, data: Option<&[u8]>, head: &Head) {
         let owner = head.stat.ephemeral_owner;
         self.approximate_data_bytes += len_of(data) + path.len() as u64;
@@ -257,7 +260,7 @@ impl Database {
         if cversion == -1 {
             cversion = parent.stat.cversion.wrapping_add(1);
         }
-        // The parent's count of creations is raised and never lowered.
+        // The parent's stored cversion counts child creations and never decreases.
         let raise = |parent: &mut Head| {
             if cversion > parent.stat.cversion {
                 parent.stat.cversion = cversion;
@@ -305,7 +308,8 @@ impl Database {
         }
     }
 
-    /// Repeats a create over a fuzzy snapshot, whose ACL and session tables may be older than the node.
+    /// Replays a create whose znode already exists in a fuzzy snapshot. The snapshot's ACL and session tables may be
+    /// older than the node, so its ACL and ownership are set again.
     fn create_again(&mut self, ctx: Ctx, c: &CreateTxn, acl_id: i64) {
         let (mut before, mut is_adopted) = (acl_id, false);
         self.tree.edit(&c.path, |head| {
@@ -337,7 +341,7 @@ impl Database {
             parent.children -= u32::from(goes.is_some());
         });
         let Some((head, data_len)) = goes else {
-            // No leader prepares the deletion of a node with children; it would orphan the subtree.
+            // A leader never proposes to delete a node that has children, which would orphan them.
             let code = found.map_or(ErrorCode::NoNode, |_| ErrorCode::NotEmpty);
             return TxnOutcome::failed(code);
         };
@@ -413,14 +417,14 @@ impl Database {
         TxnOutcome::SessionClosed
     }
 
-    /// Applies a part of a closeSession that lists no ephemerals or very many, so that its changes need not be in memory at once. False
-    /// when only [`Database::apply`] is left to do.
+    /// Deletes one batch of ephemeral nodes for a closeSession that lists none or very many, so that its changes need
+    /// not all be in memory at once. Returns false when the caller should finish with [`Database::apply`].
     pub(crate) fn apply_slice(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
         matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * SLICE_LEN).contains(&paths.len())))
             && self.delete_slice(Ctx::of(&txn.header), changes)
     }
 
-    /// Deletes some ephemerals of the session; false if none was deleted.
+    /// Deletes one batch of the session's ephemeral nodes. Returns false if none was deleted.
     fn delete_slice(&mut self, ctx: Ctx, changes: &mut Vec<Change>) -> bool {
         let paths: Vec<String> = self.owners.owned_by(ctx.session).take(SLICE_LEN).collect();
         let before = changes.len();
@@ -430,13 +434,13 @@ impl Database {
         changes.len() > before
     }
 
-    /// Declares the state to be that of `zxid`, as a snapshot's name or a SNAP packet says.
+    /// Sets the zxid of a loaded snapshot, as given by its file name or by the SNAP packet.
     pub(super) fn set_last_applied(&mut self, zxid: Zxid) {
         self.last_applied = zxid;
     }
 }
 
-/// The digest of a tree in which one node has another digest.
+/// Returns the tree digest `all` with one node's digest changed from `before` to `after`.
 fn exchanged(all: u64, before: u32, after: u32) -> u64 {
     all.wrapping_sub(u64::from(before))
         .wrapping_add(u64::from(after))

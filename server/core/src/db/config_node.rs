@@ -1,11 +1,11 @@
-//! The members as `/zookeeper/config` and the transactions that set it have them.
+//! Reads the ensemble's membership from `/zookeeper/config` and from reconfig transactions.
 
 use zk_wire::membership::Membership;
 use zk_wire::txn::TxnBody;
 
 use super::{CONFIG_PATH, Database, Entry};
 
-/// The config that a reconfiguration carries.
+/// Returns the new config if `entry` is a reconfig transaction.
 pub(crate) fn config_of(entry: &Entry) -> Option<Membership> {
     let TxnBody::SetData {
         reconfig: true,
@@ -18,12 +18,12 @@ pub(crate) fn config_of(entry: &Entry) -> Option<Membership> {
     parse_config(data)
 }
 
-/// A config from its text; `None` if it is none.
+/// Parses the text of a config; `None` if it is malformed.
 pub(crate) fn parse_config(data: &[u8]) -> Option<Membership> {
     Membership::parse(std::str::from_utf8(data).ok()?).ok()
 }
 
-/// The config in the tree, if a reconfiguration put it there.
+/// Returns the config in `/zookeeper/config`, provided that its version equals the node's mzxid, as after a reconfig.
 pub(crate) fn config_in(db: &Database) -> Option<Membership> {
     let node = db.node(CONFIG_PATH)?;
     let found = parse_config(node.data()?)?;

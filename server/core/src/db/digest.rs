@@ -3,10 +3,10 @@
 
 use zk_wire::StatPersisted;
 
-/// Most bytes of a node that are copied to be hashed in one piece.
+/// Maximum number of bytes that are copied into one buffer to be hashed in a single call.
 const JOINED_MAX: usize = 384;
 
-/// CRC-32 of one node; 0 for the nodes below `/zookeeper`, which servers change on their own.
+/// Returns the CRC-32 of one znode, or 0 for nodes under `/zookeeper/`, which servers change without transactions.
 pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if is_left_out(path) {
         return 0;
@@ -15,8 +15,8 @@ pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted)
     crc_of([path, data.unwrap_or_default(), &fields_of(stat)])
 }
 
-/// The digest of a node whose stat changes from `before` to `after`, in a time that does not depend on its data. A CRC is
-/// affine, and the stat is the last input: the digests differ by as much as the CRCs of the two stats alone.
+/// Updates a znode's digest for a stat change from `before` to `after`, without rehashing the data. CRC is affine and
+/// the stat is hashed last, so the two digests differ by the XOR of the CRCs of the two stats.
 pub(crate) fn restated_digest(
     path: &str,
     digest: u32,
@@ -49,8 +49,8 @@ fn fields_of(stat: &StatPersisted) -> [u8; StatPersisted::LEN] {
     fields
 }
 
-/// CRC-32 of the parts, one behind the other. The library uses the processor's instruction only from 128 bytes on,
-/// so short parts are joined first.
+/// Returns the CRC-32 of the concatenated parts. `crc32fast` uses hardware acceleration only for 128 bytes or more, so
+/// short parts are joined first.
 fn crc_of(parts: [&[u8]; 3]) -> u32 {
     let mut buffer = [0; JOINED_MAX];
     let len = parts.iter().map(|part| part.len()).sum();

@@ -1,4 +1,4 @@
-//! A state from the items of a snapshot.
+//! Builds a `Database` from the items of a snapshot.
 
 use zk_wire::snapshot::SnapshotItem;
 use zk_wire::{StatPersisted, Zxid};
@@ -7,24 +7,24 @@ use super::acl::AclList;
 use super::tree::Planting;
 use super::{Database, parent_of};
 
-/// A snapshot that is taken in: the tree is made when all of its nodes are known.
+/// State of a snapshot load in progress. The tree is built at the end, when all nodes are known.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
     tree: Planting,
     acl_id: i64,
-    /// Nodes with that ACL, which came one after the other: they are noted together.
+    /// Number of consecutive nodes with `acl_id`. Their ACL references are counted in one update.
     nodes: u32,
 }
 
 impl Loading {
-    /// Number of nodes so far.
+    /// Number of znodes loaded so far.
     pub(super) fn node_count(&self) -> u64 {
         self.tree.len()
     }
 }
 
 impl Database {
-    /// Takes in an item; an error says why it does not fit, the reader of the file adds where.
+    /// Loads one snapshot item. An error describes why the item is invalid; the file reader adds the position.
     pub(super) fn load(&mut self, loading: &mut Loading, item: SnapshotItem) -> Result<(), String> {
         match item {
             SnapshotItem::Session { id, timeout_ms } => self.owners.begin(id, timeout_ms),
@@ -64,7 +64,7 @@ impl Database {
         self.acls.retain(loading.acl_id, nodes);
     }
 
-    /// Ends loading: the state is that of `zxid`.
+    /// Builds and validates the tree, and sets the database's zxid to `zxid`.
     pub(super) fn finish_load(&mut self, mut loading: Loading, zxid: Zxid) -> Result<(), String> {
         self.note_acl(&mut loading);
         self.tree = loading.tree.finish()?;
@@ -79,7 +79,7 @@ impl Database {
         Ok(())
     }
 
-    /// Adds an empty node: for the built-in ones, parents first.
+    /// Adds a built-in znode with empty data. Its parent must have been added before.
     pub(super) fn insert(&mut self, path: &str, acl: &AclList, stat: StatPersisted) {
         let acl_id = self.acls.take(acl.as_deref());
         if let Some((parent, _)) = parent_of(path) {

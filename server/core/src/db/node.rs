@@ -1,9 +1,11 @@
-//! One znode as it is kept in memory.
+//! The in-memory encoding of a znode, as the value of a B+ tree entry:
 //!
 //! ```text
-//! u32 digest, varint 4 * number of children + 2 if ephemeral + 1 if there is data
-//! signed varints: ACL number, czxid, the other zxids and mtime as differences, versions, owner
-//! data, unless it is attached to the entry
+//! u32             digest
+//! varint          4 * number of children, + 2 if ephemeral, + 1 if the data is not null
+//! signed varints  ACL id, czxid, mzxid - czxid, pzxid - czxid, ctime, mtime - ctime,
+//!                 version, cversion, aversion, ephemeral owner
+//! bytes           data, unless it is stored out of line as the entry's attachment
 //! ```
 
 use bytes::Bytes;
@@ -13,35 +15,35 @@ use super::node_digest;
 use super::paged::Entry;
 use super::varint::{put, put_signed, take, take_signed};
 
-/// Owner that marks a container node.
+/// The `ephemeralOwner` value that marks a container node.
 const OWNER_CONTAINER: u64 = 0x8000_0000_0000_0000;
-/// High byte of the owner that marks a node with a time to live.
+/// The high byte of `ephemeralOwner` that marks a TTL node.
 const OWNER_TTL_MARK: u64 = 0xff;
 
-/// Longer data has its own piece of memory, so that pages stay small.
+/// Maximum length of data stored inside a page. Longer data gets its own allocation, so that pages stay small.
 const INLINE_MAX: usize = 1024;
 
-/// What is known of a znode beside its path and its data.
+/// The metadata of a znode: everything except its path and data.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Head {
     pub(crate) stat: StatPersisted,
-    /// Row of the ACL table.
+    /// Id of the node's ACL in the ACL table.
     pub(crate) acl_id: i64,
-    /// CRC of path, data and stat; 0 for nodes that the tree digest leaves out.
+    /// CRC-32 of path, data and stat; 0 for nodes that are excluded from the tree digest.
     pub(crate) digest: u32,
     pub(crate) children: u32,
-    /// Whether `stat.ephemeral_owner` is a session. The number alone does not always tell: see [`is_session_id`].
+    /// Whether `stat.ephemeral_owner` is a session id. The value alone can be ambiguous: see [`is_session_id`].
     pub(crate) is_ephemeral: bool,
 }
 
-/// A znode.
+/// A decoded znode that borrows its data from the tree.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Node<'a> {
     pub(crate) head: Head,
     pub(super) data: Option<Data<'a>>,
 }
 
-/// The data of a znode, where it lies.
+/// A znode's data, borrowed from its page or from a separate allocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Data<'a> {
     Inline(&'a [u8]),
@@ -57,14 +59,14 @@ impl<'a> Data<'a> {
     }
 }
 
-/// A znode in the form in which the tree keeps it.
+/// A znode encoded for storage in the B+ tree.
 pub(super) struct Encoded {
     pub(super) value: Vec<u8>,
     pub(super) attached: Option<Bytes>,
 }
 
 impl Head {
-    /// Of a node without children.
+    /// Creates the header of a znode without children.
     pub(super) fn new(path: &str, data: Option<&[u8]>, acl_id: i64, stat: StatPersisted) -> Self {
         Self {
             stat,
@@ -75,25 +77,25 @@ impl Head {
         }
     }
 
-    /// The session that owns the node.
+    /// The session that owns the node, if it is ephemeral.
     pub(crate) fn owner(&self) -> Option<SessionId> {
         self.is_ephemeral
             .then_some(SessionId(self.stat.ephemeral_owner))
     }
 
-    /// Number of children as a Stat shows it.
+    /// Number of children, clamped to the `i32` of a Stat.
     pub(crate) fn child_count(&self) -> i32 {
         i32::try_from(self.children).unwrap_or(i32::MAX)
     }
 
-    /// Everything but the data.
+    /// Encodes the header, which precedes the data in an entry's value.
     pub(super) fn encode(&self, has_data: bool) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
         self.encode_into(has_data, &mut out);
         out
     }
 
-    /// Writes everything but the data.
+    /// Appends the encoded header to `to`.
     fn encode_into(&self, has_data: bool, to: &mut Vec<u8>) {
         let stat = &self.stat;
         to.extend_from_slice(&self.digest.to_le_bytes());
@@ -117,7 +119,8 @@ impl Head {
         }
     }
 
-    /// Reads what [`Head::encode`] wrote off the front.
+    /// Decodes a header from the front of `from` and advances the slice. The flag is true if the node's data is not
+    /// null.
     fn decode(from: &mut &[u8]) -> (Self, bool) {
         let (digest, rest) = from.split_first_chunk().expect("every node has a digest");
         *from = rest;
@@ -152,7 +155,7 @@ impl Head {
 }
 
 impl<'a> Node<'a> {
-    /// Reads an entry of the tree; the second is how many bytes of its value are not data.
+    /// Decodes a B+ tree entry. Also returns the length of the encoded header in the entry's value.
     pub(super) fn decode(entry: &Entry<'a>) -> (Self, usize) {
         let mut rest = entry.value;
         let (head, has_data) = Head::decode(&mut rest);
@@ -160,12 +163,12 @@ impl<'a> Node<'a> {
         (Self { head, data }, entry.value.len() - rest.len())
     }
 
-    /// The data; `None` is null, which is not the same as empty.
+    /// The node's data. `None` is ZooKeeper's null data, which differs from empty data.
     pub(crate) fn data(&self) -> Option<&'a [u8]> {
         self.data.map(Data::bytes)
     }
 
-    /// The data for somebody who keeps it.
+    /// Returns the data as owned `Bytes`. Inline data is copied; attached data is shared.
     pub(crate) fn to_bytes(self) -> Option<Bytes> {
         self.data.map(|data| match data {
             Data::Inline(bytes) => Bytes::copy_from_slice(bytes),
@@ -173,20 +176,20 @@ impl<'a> Node<'a> {
         })
     }
 
-    /// Length of the data, bytes.
+    /// Length of the data in bytes; 0 for null data.
     pub(crate) fn data_len(&self) -> u64 {
         self.data().map_or(0, |data| data.len() as u64)
     }
 
-    /// What clients see.
+    /// The node's Stat as clients see it.
     pub(crate) fn stat(&self) -> Stat {
         client_stat(&self.head, self.data_len())
     }
 }
 
 impl Encoded {
-    /// A znode. Its data is copied: what came over a connection is a part of much larger a piece of memory,
-    /// which would be kept with it.
+    /// Encodes a znode. The data is always copied: it may be a slice of a much larger network buffer, which it would
+    /// otherwise keep alive.
     pub(super) fn new(head: &Head, data: Option<&[u8]>) -> Self {
         let inline_len = data.map(<[u8]>::len).filter(|len| *len <= INLINE_MAX);
         let mut value = Vec::with_capacity(64 + inline_len.unwrap_or(0));
@@ -194,7 +197,7 @@ impl Encoded {
         Self { value, attached }
     }
 
-    /// Writes the value, and gives what is to be attached.
+    /// Appends the encoded znode to `to`. Data too long to be stored inline is returned instead, as the attachment.
     pub(super) fn write(head: &Head, data: Option<&[u8]>, to: &mut Vec<u8>) -> Option<Bytes> {
         head.encode_into(data.is_some(), to);
         match data {
@@ -207,30 +210,30 @@ impl Encoded {
     }
 }
 
-/// Whether a stored owner can only be a session. The id of a session of Apache's server 255 looks like a time to live if
-/// that machine has run for less than five hours; then only the session table tells.
+/// Whether a stored `ephemeralOwner` is unambiguously a session id. A session id from an Apache server with id 255
+/// looks like a TTL marker if that machine's uptime was under five hours; only the session table can resolve that case.
 fn is_session_id(stored: i64) -> bool {
     stored != 0 && stored != container_owner() && ttl_of(stored).is_none()
 }
 
-/// Stored owner of a container node.
+/// The stored `ephemeralOwner` of a container node.
 pub(crate) const fn container_owner() -> i64 {
     OWNER_CONTAINER.cast_signed()
 }
 
-/// Stored owner of a node with a time to live of `ms`.
+/// The stored `ephemeralOwner` of a node with a TTL of `ms`.
 pub(crate) const fn ttl_owner(ms: i64) -> i64 {
     ((OWNER_TTL_MARK << 56) | (ms.cast_unsigned() & 0xff_ffff_ffff)).cast_signed()
 }
 
-/// Time to live of a node with this stored owner, ms; `None` when it has none.
+/// Extracts the TTL in ms from a stored `ephemeralOwner`; `None` if it is not a TTL marker.
 pub(crate) fn ttl_of(stored: i64) -> Option<i64> {
     let raw = stored.cast_unsigned();
-    // The two bytes between mark and time number a feature; 0 is this one.
+    // The two bytes after the 0xff marker select the extended node type; 0 means TTL.
     (raw >> 40 == OWNER_TTL_MARK << 16).then_some((raw & 0xff_ffff_ffff).cast_signed())
 }
 
-/// Stat for clients: cversion counts deletions too, marks of container and TTL nodes are hidden.
+/// Builds the Stat that clients see: cversion also counts child deletions, and container and TTL markers are hidden.
 pub(super) fn client_stat(head: &Head, data_len: u64) -> Stat {
     let (stat, children) = (&head.stat, head.child_count());
     Stat {

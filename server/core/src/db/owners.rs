@@ -1,20 +1,20 @@
-//! The sessions, and the ephemerals that each owns.
+//! The session table, with an index of each session's ephemeral nodes.
 
 use zk_wire::SessionId;
 
 use super::paged::{Entry, PagedMap};
 
-/// Bytes of a session in a key.
+/// Length of an encoded session id in a key, in bytes.
 const ID_LEN: usize = size_of::<i64>();
 
-/// Sessions with their time-outs, and paths by session.
+/// Maps session ids to timeouts, and indexes ephemeral nodes by (session id, path).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Owners {
     sessions: PagedMap,
     owned: PagedMap,
 }
 
-/// In the order of the numbers.
+/// Encodes a session id with its sign bit flipped, so that byte order equals numeric order.
 fn id_key(session: SessionId) -> [u8; ID_LEN] {
     (session.0 ^ i64::MIN).to_be_bytes()
 }
@@ -36,25 +36,25 @@ impl Owners {
         self.sessions.len()
     }
 
-    /// A session began, or has another time-out.
+    /// Adds a session, or updates its timeout.
     pub(super) fn begin(&mut self, session: SessionId, timeout_ms: i32) {
         let (key, value) = (id_key(session), timeout_ms.to_be_bytes());
         self.sessions.remove(&key);
         self.sessions.insert(&key, &value, None);
     }
 
-    /// A session ended.
+    /// Removes a session. Its ephemeral nodes stay in the index until they are deleted.
     pub(super) fn end(&mut self, session: SessionId) {
         self.sessions.remove(&id_key(session));
     }
 
-    /// Time-out of a session, ms.
+    /// Returns the timeout of `session` in ms, if the session exists.
     pub(super) fn timeout_ms(&self, session: SessionId) -> Option<i32> {
         let entry = self.sessions.get(&id_key(session))?;
         entry.value.first_chunk().copied().map(i32::from_be_bytes)
     }
 
-    /// The sessions from this one on with their time-outs, ms.
+    /// Iterates over the sessions in id order, starting at `first`, with their timeouts in ms.
     pub(super) fn sessions_from(&self, first: SessionId) -> impl Iterator<Item = (SessionId, i32)> {
         self.sessions.iter_from(&id_key(first)).map(|entry| {
             let timeout_ms = entry.value.first_chunk().copied().unwrap_or_default();
@@ -62,35 +62,32 @@ impl Owners {
         })
     }
 
-    /// Number of ephemerals.
     pub(super) fn owned_len(&self) -> u64 {
         self.owned.len()
     }
 
-    /// An ephemeral was created.
     pub(super) fn own(&mut self, session: SessionId, path: &str) {
         self.owned.insert(&owned_key(session, path), &[], None);
     }
 
-    /// An ephemeral was deleted.
     pub(super) fn disown(&mut self, session: SessionId, path: &str) {
         self.owned.remove(&owned_key(session, path));
     }
 
-    /// The ephemerals of a session, in byte order.
+    /// Paths of the session's ephemeral nodes, in byte order.
     pub(super) fn owned_by(&self, session: SessionId) -> impl Iterator<Item = String> {
         self.owned
             .iter_prefix(id_key(session))
             .map(|entry| entry.text_from(ID_LEN))
     }
 
-    /// The lengths of those paths.
+    /// Lengths of the paths of the session's ephemeral nodes, without allocating the paths.
     pub(super) fn path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
         let entries = self.owned.iter_prefix(id_key(session));
         entries.map(|entry| entry.key_len() - ID_LEN)
     }
 
-    /// All ephemerals with their owners.
+    /// Iterates over the paths of all ephemeral nodes, with their sessions.
     pub(super) fn owned(&self) -> impl Iterator<Item = (SessionId, String)> {
         self.owned
             .iter()

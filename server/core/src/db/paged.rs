@@ -1,8 +1,26 @@
-//! A copy-on-write B+ tree with prefix-compressed keys. Cloning is O(1); a write copies the pages on its path, once. So a
-//! clone is a snapshot, which another thread may read for as long as it likes.
+//! An in-memory, copy-on-write B+ tree with prefix-compressed keys: an ordered map from bytes to bytes.
 //!
-//! Pages split by size, but an inner page only once it has [`SPLIT_MIN`] children. The height is therefore logarithmic
-//! in the number of insertions, however long the keys are and in whichever order they come.
+//! Pages are reference-counted. Cloning the map is O(1), and a write copies only those pages on its path from the root
+//! that are still shared with a clone. A clone is therefore a snapshot, which another thread can read for as long as it
+//! needs. Each page stores the common prefix of its keys once (`paged/page.rs`). Inner pages record the number of
+//! entries under each child, so `rank` is logarithmic, too.
+//!
+//! # Invariants
+//!
+//! - All entries are in leaves, all leaves have the same depth, and keys are unique and in byte order.
+//! - An inner page has between 1 and [`FAN_OUT`] children, and one separator key fewer than children.
+//! - Child `i` holds the keys `k` with `separators[i - 1] <= k < separators[i]`. A separator need not be a key of the
+//!   map.
+//! - `Child::len` and `PagedMap::len` equal the number of entries below them.
+//! - A shared page is never modified: every write goes through `Arc::make_mut` or builds a new page.
+//!
+//! # Differences from a textbook B+ tree
+//!
+//! - Pages split by size in bytes, but an inner page only once it has [`SPLIT_MIN`] children. The height is therefore
+//!   logarithmic in the number of insertions, however long the keys are and in whichever order they come.
+//! - There is no minimum occupancy. A removal drops an empty child and merges sparse neighboring leaves, but never
+//!   merges inner pages.
+//! - Leaves have no sibling links, which would defeat copy-on-write. An iterator keeps a stack of inner pages instead.
 
 mod fill;
 mod iter;
@@ -18,13 +36,13 @@ pub(crate) use iter::Iter;
 pub(crate) use page::Entry;
 use page::Page;
 
-/// Pages below one inner page at most: all pointers to them are copied with it.
+/// Maximum number of children of an inner page. Copying an inner page clones the pointer to each child.
 const FAN_OUT: usize = 128;
 
 /// An inner page with fewer children is not split, however long its separator keys are.
 const SPLIT_MIN: usize = 8;
 
-/// The map.
+/// An ordered map from byte strings to byte strings, stored as a copy-on-write B+ tree.
 #[derive(Clone, Default)]
 pub(crate) struct PagedMap {
     root: Arc<Tree>,
@@ -45,7 +63,7 @@ impl Default for Tree {
 
 #[derive(Clone)]
 struct Inner {
-    /// Where each part but the first begins.
+    /// The separator keys: entry `i` is the inclusive lower bound of child `i + 1`.
     bounds: Page,
     parts: Vec<Part>,
 }
@@ -53,19 +71,19 @@ struct Inner {
 #[derive(Clone)]
 struct Part {
     tree: Arc<Tree>,
-    /// Number of entries in it.
+    /// Number of entries in this child's subtree.
     len: u64,
 }
 
-/// What comes in place of the first bytes of a value.
+/// An edit that replaces the first bytes of an entry's value.
 pub(crate) struct Begin {
-    /// How many bytes go.
+    /// Number of leading bytes of the value to replace.
     pub(crate) old_len: usize,
-    /// What comes.
+    /// The replacement bytes.
     pub(crate) new: Vec<u8>,
 }
 
-/// What did not fit any more, and from which key on.
+/// The right half of a page that was split, and its separator key.
 struct Rest {
     bound: Vec<u8>,
     part: Part,
@@ -78,12 +96,10 @@ impl fmt::Debug for PagedMap {
 }
 
 impl PagedMap {
-    /// Number of entries.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// The entry with this key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Entry<'_>> {
         let mut tree = &*self.root;
         loop {
@@ -94,7 +110,7 @@ impl PagedMap {
         }
     }
 
-    /// Adds an entry; false when the key is there already.
+    /// Inserts an entry. Returns false and keeps the old value if the key already exists.
     pub(crate) fn insert(&mut self, key: &[u8], value: &[u8], attached: Option<Bytes>) -> bool {
         let Some(rest) = self.change(|tree| tree.insert(key, value, attached)) else {
             return false;
@@ -104,8 +120,8 @@ impl PagedMap {
         true
     }
 
-    /// Changes the begin of a value: `edit` sees the entry, if it is there, and says how many bytes go and what
-    /// comes in their place.
+    /// Replaces the first bytes of the value of `key` with the patch that `edit` returns, if any. `edit` is not called
+    /// if the key is absent.
     pub(crate) fn update(&mut self, key: &[u8], edit: impl FnOnce(Entry<'_>) -> Option<Begin>) {
         let mut edit = Some(edit);
         let mut once = |entry: Entry<'_>| edit.take().and_then(|edit| edit(entry));
@@ -113,7 +129,7 @@ impl PagedMap {
         self.grow(rest);
     }
 
-    /// Removes an entry; false when it is not there.
+    /// Removes an entry. Returns false if the key is absent.
     pub(crate) fn remove(&mut self, key: &[u8]) -> bool {
         if !self.change(|tree| tree.remove(key)) {
             return false;
@@ -127,17 +143,17 @@ impl PagedMap {
         true
     }
 
-    /// Drops the pages that lie before the page of this key.
+    /// Drops all leaves before the leaf that `key` belongs in, together with their entries.
     pub(crate) fn release_before(&mut self, key: &[u8]) {
         self.len -= release_before(&mut self.root, key);
     }
 
-    /// Changes the root, after copying it if a copy of the map has it, too.
+    /// Runs `change` on the root page, after copying that page if it is shared with a clone.
     fn change<T>(&mut self, change: impl FnOnce(&mut Tree) -> T) -> T {
         change(Arc::make_mut(&mut self.root))
     }
 
-    /// Puts a root above what was split.
+    /// Adds a new root above the two halves if the old root was split.
     fn grow(&mut self, rest: Option<Rest>) {
         let Some(rest) = rest else {
             return;
@@ -154,7 +170,7 @@ impl PagedMap {
         }));
     }
 
-    /// Number of keys before this one, whether it is there or not.
+    /// Returns the number of keys less than `key`, which need not be in the map.
     pub(crate) fn rank(&self, key: &[u8]) -> u64 {
         let (mut tree, mut before) = (&*self.root, 0);
         loop {
@@ -175,17 +191,17 @@ impl PagedMap {
         }
     }
 
-    /// All entries, in the order of their keys.
+    /// Iterates over all entries in key order.
     pub(crate) fn iter(&self) -> Iter<'_> {
         self.iter_from(&[])
     }
 
-    /// The entries from this key on.
+    /// Iterates in key order over the entries whose key is at least `key`.
     pub(crate) fn iter_from(&self, key: &[u8]) -> Iter<'_> {
         Iter::new(&self.root, key)
     }
 
-    /// The entries whose keys begin so.
+    /// Iterates in key order over the entries whose key starts with `prefix`.
     pub(crate) fn iter_prefix(&self, prefix: impl AsRef<[u8]>) -> impl Iterator<Item = Entry<'_>> {
         self.iter_from(prefix.as_ref())
             .take_while(move |entry| entry.begins_with(prefix.as_ref()))
@@ -193,7 +209,7 @@ impl PagedMap {
 }
 
 impl Tree {
-    /// `None`: the key is there already.
+    /// Returns `None` if the key already exists, and `Some(Some(_))` if the insertion split this page.
     #[expect(
         clippy::option_option,
         reason = "whether it was added, and what was split off by it"
@@ -260,7 +276,7 @@ impl Tree {
     }
 }
 
-/// Returns the number of entries that were dropped.
+/// Drops the leaves of `tree` before the leaf that `key` belongs in. Returns the number of entries dropped.
 fn release_before(tree: &mut Arc<Tree>, key: &[u8]) -> u64 {
     if matches!(**tree, Tree::Leaf(_)) {
         return 0;
@@ -281,7 +297,7 @@ fn release_before(tree: &mut Arc<Tree>, key: &[u8]) -> u64 {
     dropped + below
 }
 
-/// Splits a page that has too much.
+/// Splits a leaf if it is overfull. `added` is true after an insertion and false after an update.
 fn split(page: &mut Page, added: bool) -> Option<Rest> {
     if !page.is_overfull(added) {
         return None;
@@ -303,7 +319,7 @@ impl Inner {
         self.parts.len() >= SPLIT_MIN && self.bounds.is_overfull(true)
     }
 
-    /// In which part a key is, if it is there.
+    /// Returns the index of the child whose key range contains `key`.
     fn place(&self, key: &[u8]) -> usize {
         match self.bounds.search(key) {
             Ok(at) => at + 1,
@@ -311,7 +327,7 @@ impl Inner {
         }
     }
 
-    /// Takes in what was split off part `at`, and splits itself if that is too much.
+    /// Inserts the page that was split off child `at`, if any. Splits this inner page in turn if it overflows.
     fn take_in(&mut self, at: usize, rest: Option<Rest>) -> Option<Rest> {
         let Rest { bound, part } = rest?;
         if let Some(before) = self.parts.get_mut(at) {
@@ -337,8 +353,8 @@ impl Inner {
         Some(Rest { bound, part })
     }
 
-    /// After something was removed from part `at`: drops it if it is empty, and joins it with a neighbour if
-    /// both have little.
+    /// Cleans up after a removal from child `at`: drops the child if it is empty, or merges it with a neighbor if it is
+    /// a sparse leaf and both fit into one page.
     fn tidy(&mut self, at: usize) {
         let Some(part) = self.parts.get(at) else {
             return;

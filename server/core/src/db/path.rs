@@ -1,18 +1,19 @@
-//! Paths: what is a valid one, and how they split (`PathUtils.validatePath`).
+//! Validates and splits znode paths. Mirrors Apache's `PathUtils.validatePath`.
 
-/// Splits an absolute path; `None` when it does not begin with a slash.
+/// Splits an absolute path into its components; `None` if it does not start with a slash.
 ///
-/// Empty components are kept, so that `/a/` and `//` find nothing rather than something else.
+/// Empty components are kept, so that validation can reject `/a/` and `//`.
 pub(super) fn components(path: &str) -> Option<impl Iterator<Item = &str>> {
     path.strip_prefix('/').map(|rest| rest.split('/'))
 }
 
-/// The part before the last slash, which is empty for children of the root; `None` without a slash.
+/// Splits `path` at its last slash into parent path and name; the root's path is `""` here. `None` if there is no
+/// slash.
 pub(crate) fn parent_of(path: &str) -> Option<(&str, &str)> {
     path.rsplit_once('/')
 }
 
-/// Whether a node may have this path.
+/// Whether `path` is a valid znode path.
 pub(crate) fn is_valid(path: &str) -> bool {
     if path == "/" {
         return true;
@@ -20,7 +21,7 @@ pub(crate) fn is_valid(path: &str) -> bool {
     let Some(mut parts) = components(path) else {
         return false;
     };
-    // Most paths are printable ASCII, which a loop without branches checks many bytes at a time.
+    // Fast path: most paths are printable ASCII, which a branchless loop checks many bytes at a time.
     parts.all(|part| !part.is_empty() && part != "." && part != "..")
         && (path
             .bytes()
@@ -28,8 +29,8 @@ pub(crate) fn is_valid(path: &str) -> bool {
             || path.chars().all(is_allowed))
 }
 
-/// Control characters, surrogates (so everything above U+FFFF), the private-use area and the
-/// specials at the end of the BMP are not allowed.
+/// Rejects control characters, the private-use area, the specials at the end of the BMP, and everything above U+FFFF
+/// (which Java represents as surrogates).
 fn is_allowed(c: char) -> bool {
     !matches!(c, '\u{0}'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}'
         | '\u{fff0}'..='\u{10ffff}')

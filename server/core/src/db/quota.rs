@@ -1,9 +1,8 @@
-//! Quotas: the paths that have one, and the nodes that hold limits and usage (`Quotas`, `StatsTrack`,
-//! `DataTree.updateQuotaStat`).
+//! Quota accounting. Mirrors Apache's `Quotas`, `StatsTrack` and `DataTree.updateQuotaStat`.
 //!
-//! `/zookeeper/quota/a/b/zookeeper_limits` limits what is at and below `/a/b`; the usage is kept in
-//! `zookeeper_stats` beside it, changed in place whenever a node there comes, goes or changes its
-//! length: no version moves and no watch fires.
+//! `/zookeeper/quota/a/b/zookeeper_limits` holds the limits for the subtree at `/a/b`, and its sibling
+//! `zookeeper_stats` holds the usage. The usage is updated in place whenever a node of the subtree is created, deleted
+//! or resized. That update changes no version and fires no watch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,24 +16,25 @@ const USAGE: &str = "zookeeper_stats";
 const COUNT: &str = "count";
 const BYTES: &str = "bytes";
 
-/// Longer text is no list of figures. Each write under a quota parses it, and real ones have about 130 bytes at most.
+/// Maximum length of the data of a quota node; longer data counts as malformed. Every write under a quota parses it,
+/// and real values have at most about 130 bytes.
 const TEXT_LEN_MAX: usize = 512;
 
-/// Whether this is a node in which the servers count what a subtree uses.
+/// Whether `path` is a `zookeeper_stats` node, in which the servers track a subtree's quota usage.
 pub(super) fn is_usage(path: &str) -> bool {
     path.starts_with(QUOTAS) && path.rsplit('/').next() == Some(USAGE)
 }
 
-/// What limits and usage nodes hold: numbers by name; a missing one is -1.
+/// The parsed `name=number` pairs of a quota's limits or usage node. A missing value reads as -1.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Figures(BTreeMap<String, i64>);
 
 impl Figures {
-    /// Reads the text; `None` when it is not of this form, null data included.
+    /// Parses the data of a quota node; `None` if it is null or malformed.
     pub(crate) fn parse(data: Option<&[u8]>) -> Option<Self> {
         let text = String::from_utf8_lossy(data.filter(|data| data.len() <= TEXT_LEN_MAX)?);
         let mut figures = BTreeMap::new();
-        // Several separators in a row count as one, those at the end as none.
+        // Consecutive separators count as one, and trailing separators are ignored.
         let text = text.trim_end_matches([',', ';']);
         if text.is_empty() {
             return Some(Self(figures));
@@ -59,22 +59,22 @@ impl Figures {
         self.0.get(key).copied().unwrap_or(-1)
     }
 
-    /// Number of nodes: used, or the soft limit.
+    /// Number of nodes: the current usage in a usage node, the soft limit in a limits node.
     pub(crate) fn count(&self) -> i64 {
         self.get(COUNT)
     }
 
-    /// Sum of the lengths of data: used, or the soft limit.
+    /// Total bytes of data: the current usage in a usage node, the soft limit in a limits node.
     pub(crate) fn bytes(&self) -> i64 {
         self.get(BYTES)
     }
 
-    /// Hard limit of the number of nodes.
+    /// Hard limit on the number of nodes.
     pub(crate) fn count_hard(&self) -> i64 {
         self.get("countHardLimit")
     }
 
-    /// Hard limit of the sum of lengths.
+    /// Hard limit on the total bytes of data.
     pub(crate) fn bytes_hard(&self) -> i64 {
         self.get("byteHardLimit")
     }
@@ -84,7 +84,7 @@ impl Figures {
         self.0.insert(BYTES.to_owned(), bytes);
     }
 
-    /// The text; the odd `=` in front of what 3.4 did not know makes its parser pass over it.
+    /// Formats the values. The odd `=` before the keys that ZooKeeper 3.4 does not know makes its parser skip them.
     fn to_text(&self) -> String {
         let mut text = format!("{COUNT}={},{BYTES}={}", self.count(), self.bytes());
         let mut others = self
@@ -101,26 +101,26 @@ impl Figures {
     }
 }
 
-/// What the quotas of one namespace come to, as Apache's metrics have it: sums over all of its quotas, in which
-/// what is not limited counts -1 (`QuotaMetricsUtils`).
+/// Quota limits and usage summed over one namespace (top-level znode). As in Apache's `QuotaMetricsUtils`, an unset
+/// limit counts as -1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct QuotaTotals {
-    /// Nodes that there may be: the hard limit, else the soft one.
+    /// Sum of the node count limits, taking each quota's hard limit if set, else its soft limit.
     pub count_limit: i64,
-    /// Nodes that there are.
+    /// Number of nodes in use.
     pub count_used: i64,
-    /// Bytes of data that there may be: the hard limit, else the soft one.
+    /// Sum of the data size limits in bytes, taking each quota's hard limit if set, else its soft limit.
     pub bytes_limit: i64,
-    /// Bytes of data that there are.
+    /// Bytes of data in use.
     pub bytes_used: i64,
 }
 
-/// Paths that have a quota; mostly none at all, and looking for one then costs nothing.
+/// The paths that have a quota. Usually empty, which makes lookups free.
 #[derive(Debug, Clone, Default)]
 pub(super) struct QuotaPaths(BTreeSet<Box<str>>);
 
 impl QuotaPaths {
-    /// The deepest path with a quota that is `path` or above it.
+    /// Returns the nearest path with a quota among `path` and its ancestors.
     fn deepest<'a>(&self, path: &'a str) -> Option<&'a str> {
         if self.0.is_empty() {
             return None;
@@ -136,22 +136,22 @@ impl QuotaPaths {
     }
 }
 
-/// The path that a node directly in `parent_path` would be limits or usage of; empty for the root, which can
-/// have no quota.
+/// Maps `/zookeeper/quota/a/b` to the path that it limits, `/a/b`. The result is empty for the root, which cannot have
+/// a quota.
 fn limited_by(parent_path: &str) -> Option<&str> {
     let rest = parent_path.strip_prefix(QUOTAS)?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
 
-/// The subtree that the creation of `path` counts anew, if `path` is a usage node.
+/// If `path` is a quota usage node, returns the subtree that is recounted when that node is created.
 pub(crate) fn recounted_by(path: &str) -> Option<&str> {
     let (parent_path, name) = parent_of(path)?;
     limited_by(parent_path).filter(|_| name == USAGE)
 }
 
 impl Database {
-    /// The nodes with limits and usage of the quota that `path` is under; `None` without a quota or without
-    /// its limits node.
+    /// Returns the limits node and the usage node of the quota that covers `path`; `None` if there is no such quota or
+    /// it has no limits node.
     pub(crate) fn quota(&self, path: &str) -> Option<(Node<'_>, Option<Node<'_>>)> {
         let prefix = self.quotas.deepest(path)?;
         let limits = self.node(&format!("{QUOTAS}{prefix}/{LIMITS}"))?;
@@ -159,7 +159,7 @@ impl Database {
         Some((limits, usage))
     }
 
-    /// What the quotas come to, by namespace.
+    /// Sums quota limits and usage by namespace (top-level znode).
     pub(crate) fn quota_totals(&self) -> BTreeMap<String, QuotaTotals> {
         let mut all: BTreeMap<String, QuotaTotals> = BTreeMap::new();
         for path in &self.quotas.0 {
@@ -185,7 +185,7 @@ impl Database {
         all
     }
 
-    /// A node was created.
+    /// Updates the quota paths and usage after the node at `path` was created with `len` bytes of data.
     pub(super) fn count_created(&mut self, path: &str, len: u64) {
         if let Some((parent_path, name)) = parent_of(path)
             && let Some(limited) = limited_by(parent_path)
@@ -199,7 +199,7 @@ impl Database {
         self.add_usage(path, 1, signed(len));
     }
 
-    /// A node was deleted.
+    /// Updates the quota paths and usage after the node at `path` was deleted with `len` bytes of data.
     pub(super) fn count_deleted(&mut self, path: &str, len: u64) {
         if let Some((parent_path, name)) = parent_of(path)
             && name == LIMITS
@@ -210,7 +210,7 @@ impl Database {
         self.add_usage(path, -1, -signed(len));
     }
 
-    /// The data of a node changed its length.
+    /// Updates the quota usage after the data length of `path` changed from `before` to `after`.
     pub(super) fn count_set(&mut self, path: &str, before: u64, after: u64) {
         self.add_usage(path, 0, signed(after) - signed(before));
     }
@@ -221,7 +221,7 @@ impl Database {
         };
         let usage_path = format!("{QUOTAS}{prefix}/{USAGE}");
         let usage = self.tree.node(&usage_path);
-        // Someone overwrote it with something else: it stays that.
+        // A usage node that a client has overwritten with malformed data is left as it is.
         let Some(mut figures) = usage.and_then(|usage| Figures::parse(usage.data())) else {
             return;
         };
@@ -232,7 +232,7 @@ impl Database {
         self.write(&usage_path, Some(figures.to_text().as_bytes()), |_| {});
     }
 
-    /// Counts what is at and below `limited` and writes it into its usage node.
+    /// Recomputes the usage of the subtree at `limited` and writes it to the quota's usage node.
     fn recount(&mut self, limited: &str) {
         let usage_path = format!("{QUOTAS}{limited}/{USAGE}");
         if self.tree.node(&usage_path).is_none() {
@@ -248,7 +248,7 @@ impl Database {
         self.write(&usage_path, Some(figures.to_text().as_bytes()), |_| {});
     }
 
-    /// Finds the quotas of a tree that was just loaded, and counts anew.
+    /// Rebuilds the set of quota paths after a snapshot was loaded, and recomputes their usage.
     pub(super) fn load_quotas(&mut self) {
         self.quotas = QuotaPaths::default();
         let limits = self.tree.subtree(QUOTAS).filter_map(|(path, node)| {

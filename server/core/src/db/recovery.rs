@@ -1,5 +1,5 @@
-//! Builds a state from a snapshot and the transactions after it: what a restart finds on disk, or
-//! what a leader streams. A pure fold over what the reader gives.
+//! Rebuilds the database from a snapshot and the transactions after it, read from disk at startup or streamed by a
+//! leader. This module does no IO: it is a fold over the items that the reader supplies.
 
 use std::collections::VecDeque;
 
@@ -14,12 +14,12 @@ use super::load::Loading;
 use super::{Database, config_in};
 use crate::config::HistoryLimits;
 
-/// A transaction together with its encoded form, which is what the log and the peers get.
+/// A transaction together with its encoded form, which is written to the log and sent to other servers.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// Decoded.
+    /// The decoded transaction.
     pub txn: Txn,
-    /// Encoded; the leader's bytes, kept as they came.
+    /// The encoded transaction, byte for byte as the leader produced it.
     pub raw: Bytes,
 }
 
@@ -31,7 +31,7 @@ impl Entry {
     }
 }
 
-/// An applied transaction as it is kept for learners: encoded only, and in an allocation of its exact size.
+/// A recent transaction, kept to synchronize learners. Only its encoded form is stored, in an allocation of exact size.
 #[derive(Debug, Clone)]
 pub struct Recent {
     zxid: Zxid,
@@ -48,14 +48,14 @@ impl Recent {
         self.zxid
     }
 
-    /// How many bytes it takes.
+    /// Memory that this transaction occupies, in bytes.
     pub(crate) fn memory(&self) -> usize {
         size_of::<Self>() + self.raw.len()
     }
 }
 
-/// Adds a transaction to the newest ones, and forgets the oldest while they are too many; `bytes` is what they
-/// take. The last one stays whatever its size.
+/// Appends `entry` to `recent` and evicts the oldest transactions until `limits` hold, but always keeps the newest.
+/// `bytes` tracks the memory of `recent`.
 pub(crate) fn keep_recent(
     recent: &mut VecDeque<Recent>,
     bytes: &mut usize,
@@ -71,26 +71,26 @@ pub(crate) fn keep_recent(
     }
 }
 
-/// What the history that was found is worth.
+/// Whether the history that a server found on its disk is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum HistoryState {
-    /// Everything that this server ever acknowledged is in it.
+    /// The history contains every transaction that this server ever acknowledged.
     #[default]
     Whole,
-    /// There is none, and nobody said that this is right: what was acknowledged may be lost.
+    /// The history is missing and the server was not bootstrapped, so acknowledged transactions may have been lost.
     Lost,
-    /// What is there cannot be used: only the state of a leader replaces it.
+    /// The data on disk is unusable and must be replaced by a snapshot from a leader.
     Damaged,
 }
 
-/// What a member starts with.
+/// The state that a server recovered from its disk.
 #[derive(Debug)]
 pub struct Recovery {
-    /// Whether the member may vote with it.
+    /// Whether the recovered history is complete, which the server needs in order to vote.
     pub history_state: HistoryState,
-    /// Snapshot and all of the log, the uncommitted tail included.
+    /// The snapshot with the entire log applied, including any uncommitted tail.
     pub database: Database,
-    /// The newest transactions, oldest first, for DIFF.
+    /// The most recent transactions, oldest first, for synchronizing learners with DIFF.
     pub recent: VecDeque<Recent>,
     /// Content of `acceptedEpoch`.
     pub accepted_epoch: Epoch,
@@ -99,7 +99,7 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// The config that a reconfiguration left in the tree, committed or not.
+    /// Returns the config that the last reconfig transaction wrote to the tree, whether or not it was committed.
     #[must_use]
     pub fn config(&self) -> Option<Membership> {
         config_in(&self.database)
@@ -107,7 +107,7 @@ impl Recovery {
 }
 
 impl HistoryState {
-    /// For pages and the log: `whole`, `lost` or `damaged`.
+    /// The name in status pages and logs: `whole`, `lost` or `damaged`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -118,7 +118,7 @@ impl HistoryState {
     }
 }
 
-/// Collects a [`Recovery`].
+/// Builds a [`Recovery`] from snapshot items and transactions.
 #[derive(Debug)]
 pub struct RecoveryBuilder {
     database: Database,
@@ -127,7 +127,7 @@ pub struct RecoveryBuilder {
     recent_max: HistoryLimits,
     /// The snapshot that is being read.
     loading: Option<(Zxid, Loading)>,
-    /// zxid and digest that the end of a fuzzy snapshot announced.
+    /// The zxid and tree digest from the trailer of a fuzzy snapshot, to be verified when replay reaches that zxid.
     expected: Option<(Zxid, u64)>,
 }
 
@@ -151,19 +151,19 @@ impl RecoveryBuilder {
         }
     }
 
-    /// Keeps so much of the log for learners.
+    /// Sets the limits on the recent transactions that are kept in memory for learners.
     #[must_use]
     pub fn keeping(self, recent_max: HistoryLimits) -> Self {
         Self { recent_max, ..self }
     }
 
-    /// The digest of the tree as far as it was built, to be compared with what transactions say.
+    /// The digest of the tree built so far, for comparison with the digests in transactions.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.database.digest()
     }
 
-    /// How many nodes there are so far; the root counts once, other than in a server's figures.
+    /// Number of znodes loaded so far. The root counts once here, unlike in [`Database::node_count`].
     #[must_use]
     pub fn node_count(&self) -> u64 {
         match &self.loading {
@@ -172,7 +172,7 @@ impl RecoveryBuilder {
         }
     }
 
-    /// Ends recovery; the epochs are those of the files, already checked against the history.
+    /// Completes recovery. The epochs come from the epoch files, and the caller has checked them against the history.
     #[must_use]
     pub fn finish(self, accepted_epoch: Epoch, current_epoch: Epoch) -> Recovery {
         Recovery {
@@ -184,10 +184,10 @@ impl RecoveryBuilder {
         }
     }
 
-    /// Ends a leader's snapshot stream.
+    /// Completes a snapshot streamed by a leader and returns the database.
     ///
     /// # Errors
-    /// A stream that did not end, or without the built-in nodes.
+    /// Fails if the snapshot lacks the root or `/zookeeper`, or has a duplicate or orphaned node.
     pub fn into_database(mut self) -> Result<Box<Database>, String> {
         if self.loading.is_some() {
             self.end_snapshot(None)?;
@@ -197,7 +197,7 @@ impl RecoveryBuilder {
 }
 
 impl RecoverySink for RecoveryBuilder {
-    /// Forgets everything given before.
+    /// Starts loading the snapshot of `zxid`, and discards everything loaded before.
     fn begin(&mut self, zxid: Zxid) {
         self.database = Database::bare();
         self.recent.clear();
@@ -214,7 +214,7 @@ impl RecoverySink for RecoveryBuilder {
     }
 
     /// # Errors
-    /// A snapshot without the built-in nodes, or one whose tree has another digest.
+    /// Fails if the snapshot's nodes do not form a valid tree, or if the tree does not match the snapshot's digest.
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {
         let (zxid, loading) = self.loading.take().unwrap_or_default();
         self.database.finish_load(loading, zxid)?;
@@ -227,7 +227,8 @@ impl RecoverySink for RecoveryBuilder {
                     ));
                 }
             }
-            // A fuzzy snapshot: comparable once the replay has come as far as its dump.
+            // The snapshot is fuzzy: its digest can be checked only once replay has reached the zxid at which the dump
+            // ended.
             Some((at, expected)) if at > zxid => self.expected = Some((at, expected)),
             _ => {}
         }
@@ -235,8 +236,8 @@ impl RecoverySink for RecoveryBuilder {
     }
 
     /// # Errors
-    /// One that is not newer than what is applied, and one after which the tree is not what the
-    /// snapshot below it announced.
+    /// Fails if the transaction is not newer than the last applied one, or if the resulting tree does not match the
+    /// digest that the snapshot recorded for this zxid.
     fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String> {
         let zxid = txn.header.zxid;
         if zxid <= self.database.last_applied() {

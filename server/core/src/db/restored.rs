@@ -1,10 +1,10 @@
-//! Turns the state of a backup into the first state of a new ensemble.
+//! Turns the state in a backup into the initial state of a new ensemble.
 //!
-//! Nobody who was connected then is connected still: sessions are closed and their ephemeral nodes removed, so that who
-//! held a lock learns that it is gone. The epoch is raised above all that the lost ensemble can have used.
+//! No client of the old ensemble is still connected, so all sessions are closed and their ephemeral nodes deleted: a
+//! lock holder learns that it lost its lock. The epoch is raised above any that the old ensemble can have used.
 //!
-//! The same backup always gives the same state, so that each server can restore it. The first leader then takes its
-//! epoch from the wall clock, which keeps two restores of one backup from sharing zxids.
+//! The same backup always yields the same state, so each server can restore it independently. The first leader then
+//! derives its epoch from the wall clock, which keeps two restores of one backup from sharing zxids.
 
 use std::collections::BTreeSet;
 
@@ -14,41 +14,42 @@ use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
 use super::{CONFIG_PATH, Database};
 
-/// The epochs between a restored state and everything that was given out before: elections that no backup knows of.
+/// Number of epochs that a restore skips, because the old ensemble may have held elections after the backup.
 const EPOCH_GAP: u32 = Epoch::LEAP;
 
 /// 2026-01-01T00:00:00Z in seconds since the Unix epoch. One epoch per second from then on lasts until 2093.
 const CLOCK_ORIGIN_S: i64 = 1_767_225_600;
 
-/// Epochs that a clock in the far future must leave for elections.
+/// Number of epochs kept in reserve for elections, even if the wall clock is far in the future.
 const EPOCHS_SPARED: u32 = 1 << 24;
 
-/// Java's servers take a zxid for a number with a sign.
+/// The highest usable epoch, because Apache ZooKeeper treats zxids as signed integers.
 const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
 
-/// The epoch of a state that is restored from a backup whose highest zxid is `highest`; `None` if the epochs are used
-/// up.
+/// Returns the epoch for a state restored from a backup whose highest zxid is `highest`; `None` if the epochs are
+/// exhausted.
 #[must_use]
 pub fn restored_epoch(highest: Zxid) -> Option<Epoch> {
     let epoch = highest.epoch().0.checked_add(EPOCH_GAP)?;
     (epoch <= EPOCH_MAX).then_some(Epoch(epoch))
 }
 
-/// A restored state to which no transaction has been added.
+/// Describes a database restored from a backup, to which no transaction has been applied since.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RestoredState {
-    /// The epoch of its last transaction, which no leader has led.
+    /// The epoch of the restore's transactions, which never had a leader.
     pub(crate) epoch: Epoch,
-    /// When its backup ends, ms since the Unix epoch; 0 if that is unknown.
+    /// The time at which the backup ends, in ms since the Unix epoch; 0 if unknown.
     backup_ms: i64,
 }
 
 impl RestoredState {
-    /// The epoch in which a leader continues this state at the time `wall_ms`. It grows by one per second, so it exceeds
-    /// the epochs of an earlier restore unless that had more elections than seconds.
+    /// Returns the epoch for the first leader of this restored state at time `wall_ms`. It grows by one per second, so
+    /// it exceeds the epochs of an earlier restore unless that ensemble held more than one election per second.
     ///
-    /// The time since a fixed origin orders restores from different sources. The age of the backup orders restores of
-    /// an ensemble whose epoch is ahead of that time, because it was restored recently.
+    /// The result is the highest of three candidates. The next epoch is the minimum. The seconds since a fixed origin
+    /// order restores from different backups. The next epoch plus the backup's age in seconds orders restores of an
+    /// ensemble whose epoch is ahead of the clock because it was itself restored recently.
     pub(crate) fn first_epoch(self, wall_ms: i64) -> Epoch {
         let (next, now_s) = (self.epoch.0.saturating_add(1), wall_ms / 1000);
         let age_s = (self.backup_ms > 0).then(|| now_s - self.backup_ms / 1000);
@@ -62,8 +63,8 @@ impl RestoredState {
 }
 
 impl Database {
-    /// Recognizes a state that ends with [`Database::restore_txns`]. No other transaction gives the config node the
-    /// version -1 and no data.
+    /// Detects whether the last applied transaction is the final one of [`Database::restore_txns`]. No other
+    /// transaction leaves the config node with version -1 and empty data.
     pub(crate) fn restored_state(&self) -> Option<RestoredState> {
         let (last, stat) = (self.last_applied, self.node(CONFIG_PATH)?.stat());
         let is_restored = last.epoch().0 > 0
@@ -74,8 +75,8 @@ impl Database {
         })
     }
 
-    /// The first transactions of the restored `epoch`: they close all sessions and forget the members. `time_ms` is
-    /// the time at which the backup ends.
+    /// Returns the first transactions of the restored `epoch`: they close all sessions and clear the config node.
+    /// `time_ms` is the time at which the backup ends.
     #[must_use]
     pub fn restore_txns(&self, epoch: Epoch, time_ms: i64) -> Vec<Txn> {
         let owners = self.ephemerals().map(|(session, _)| session);

@@ -1,4 +1,4 @@
-//! The state as a snapshot body, piece by piece.
+//! Serializes the database as a snapshot body, in chunks.
 
 use bytes::Bytes;
 use zk_wire::snapshot::BodyWriter;
@@ -7,10 +7,11 @@ use zk_wire::{SessionId, StatPersisted, Zxid};
 use super::Database;
 use super::node::Node;
 
-/// A piece of a snapshot is complete when it has so many bytes, unless somebody wants others.
+/// Default size in bytes at which a snapshot chunk is complete.
 const PIECE: usize = 64 << 10;
 
-/// A state in the layout of [`zk_wire::snapshot`], piece by piece: nobody needs to have it in memory as a whole.
+/// An iterator that serializes a database in the format of [`zk_wire::snapshot`], one chunk at a time, so that the
+/// whole snapshot never has to be in memory.
 #[derive(Debug, Clone)]
 pub struct SnapshotPieces {
     of: Database,
@@ -20,13 +21,13 @@ pub struct SnapshotPieces {
 
 #[derive(Debug, Clone)]
 enum Next {
-    /// The number of sessions, with which the layout begins.
+    /// Nothing has been written yet; the snapshot starts with the number of sessions.
     Begin,
-    /// The sessions from one on.
+    /// Continue with the sessions, starting at this id.
     Sessions(SessionId),
-    /// The ACLs from one on.
+    /// Continue with the ACLs, starting at this id.
     Acls(i64),
-    /// The nodes of one depth from a path on.
+    /// Continue with the znodes at depth `level`, starting at the path `from`.
     Nodes {
         level: usize,
         from: Vec<u8>,
@@ -35,25 +36,25 @@ enum Next {
 }
 
 impl SnapshotPieces {
-    /// The last transaction in it.
+    /// The zxid of the state in this snapshot.
     #[must_use]
     pub fn zxid(&self) -> Zxid {
         self.of.last_applied()
     }
 
-    /// Pieces of about so many bytes.
+    /// Sets the approximate size of each chunk, in bytes.
     #[must_use]
     pub fn in_pieces_of(self, piece_len: usize) -> Self {
         Self { piece_len, ..self }
     }
 
-    /// The mistake that must not be made: what is still to be read comes from another state.
+    /// A deliberate bug for tests: reads the rest of the snapshot from a different state.
     #[cfg(feature = "bugs")]
     pub fn go_on_with(&mut self, state: &Database) {
         self.of = state.clone();
     }
 
-    /// Writes sessions until a piece is complete; gives what is next.
+    /// Writes sessions until the chunk is full or all are written. Returns the position at which to continue.
     fn sessions(&self, from: SessionId, to: &mut BodyWriter) -> Next {
         for (id, timeout_ms) in self.of.owners.sessions_from(from) {
             if to.len() >= self.piece_len {
@@ -65,7 +66,7 @@ impl SnapshotPieces {
         Next::Acls(i64::MIN)
     }
 
-    /// The same with ACLs.
+    /// Writes ACLs until the chunk is full or all are written. Returns the position at which to continue.
     fn acls(&self, from: i64, to: &mut BodyWriter) -> Next {
         for (id, acl) in self.of.acls.rows_from(from) {
             if to.len() >= self.piece_len {
@@ -79,7 +80,8 @@ impl SnapshotPieces {
         }
     }
 
-    /// The same with nodes.
+    /// Writes znodes, breadth first, until the chunk is full or all are written. Returns the position at which to
+    /// continue.
     fn nodes(&self, mut level: usize, mut from: Vec<u8>, to: &mut BodyWriter) -> Next {
         let mut path = Vec::new();
         while let Some(entries) = self.of.tree.level(level, &from) {
@@ -120,7 +122,8 @@ impl Iterator for SnapshotPieces {
             };
             if to.len() >= self.piece_len && !matches!(next, Next::Nothing) {
                 if let Next::Nodes { level, from } = &next {
-                    // A write to a page that this copy still shares would duplicate it.
+                    // Release the pages already serialized: while this clone shares them, a write to the live tree has
+                    // to copy them.
                     self.of.tree.release_before(*level, from);
                 }
                 self.next = next;
@@ -131,7 +134,7 @@ impl Iterator for SnapshotPieces {
 }
 
 impl Database {
-    /// The state as it is at this moment, whatever becomes of it afterwards.
+    /// Returns a snapshot of the current state, which later changes do not affect.
     #[must_use]
     pub fn snapshot(&self) -> SnapshotPieces {
         SnapshotPieces {
@@ -141,10 +144,10 @@ impl Database {
         }
     }
 
-    /// About how many bytes a snapshot has.
+    /// Estimates the size of a snapshot in bytes.
     #[must_use]
     pub fn snapshot_len(&self) -> u64 {
-        // Beside the path, its data and the Stat: two lengths and the number of the ACL.
+        // Each node takes its Stat, two 4-byte lengths and an 8-byte ACL id, in addition to its path and data.
         let per_node = StatPersisted::LEN as u64 + 16;
         self.approximate_data_bytes() + self.node_count() * per_node + self.session_count() * 12
     }

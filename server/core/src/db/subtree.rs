@@ -1,8 +1,8 @@
-//! The transactions that bring a subtree back to an earlier state.
+//! Plans the transactions that restore a subtree to an earlier state.
 //!
-//! They are ordinary ones, so that Apache's servers can follow and read the logs. Ephemeral nodes belong to sessions:
-//! those of the earlier state stay away, and the present ones stay. A sequence counter never goes back, or a lock
-//! could get a second first in its queue.
+//! They are ordinary transactions, so Apache ZooKeeper servers can replicate them and read the logs. Ephemeral nodes
+//! belong to their sessions: those of the earlier state are not recreated, and the current ones are kept. A sequence
+//! counter never decreases, or a new waiter could sort ahead of the holder of a lock.
 
 use std::collections::BTreeSet;
 
@@ -12,33 +12,34 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 use super::node::Node;
 use super::{BUILT_IN, Database, container_owner, is_valid, parent_of, quota, ttl_of};
 
-/// Only the creation of a child raises a sequence counter. This child is deleted in the same transaction.
+/// Name of the child that is created and deleted in one multi to raise its parent's sequence counter, which only a
+/// create can do.
 const TEMPORARY_CHILD: &str = "quorate-restore-counter";
 
-/// What a restore does to a node.
+/// The effect of a subtree restore on one znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// It is created.
+    /// The node is created.
     Added,
-    /// It gets other data, another ACL, other versions or a higher sequence counter.
+    /// The node gets different data, a different ACL, different versions or a higher sequence counter.
     Changed,
-    /// It is deleted.
+    /// The node is deleted.
     Removed,
-    /// It stays as it is: it is ephemeral, or has an ephemeral node below it.
+    /// The node is left in place, because it is ephemeral or has an ephemeral descendant.
     Kept,
 }
 
-/// A part of a restore.
+/// One step in the plan of a subtree restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RestoreStep {
-    /// What happens to a node. Each is named once.
+    /// Reports the effect on the node at this path. Each node is reported at most once.
     Node(Effect, String),
-    /// A change of this node. Changes must be made in their order.
+    /// A transaction for the node at this path. The transactions must be applied in order.
     Write(String, TxnBody),
 }
 
 impl Database {
-    /// A state with only this subtree, its ancestors and the built-in nodes.
+    /// Returns a copy that has only the subtree at `path`, its ancestors and the built-in nodes.
     #[must_use]
     pub fn only_subtree(&self, path: &str) -> Self {
         if path == "/" {
@@ -64,7 +65,8 @@ impl Database {
     /// Checks that the subtree at `path` can be restored from `earlier`.
     ///
     /// # Errors
-    /// Why not, and what to do.
+    /// Fails if `path` is invalid, was absent or ephemeral in `earlier`, or now lacks a persistent ancestor. The
+    /// message tells the user what to do.
     pub fn check_restore(&self, earlier: &Self, path: &str) -> Result<(), String> {
         if !is_valid(path) {
             return Err(format!("{path:?} is not a path; write for example /orders"));
@@ -88,11 +90,11 @@ impl Database {
         }
     }
 
-    /// Gives the steps that make the subtree at `path` as it is in `earlier`. Deletions come last, so a restore that
-    /// fails has deleted as little as possible.
+    /// Passes to `emit` the steps that restore the subtree at `path` to its state in `earlier`. Deletions come last, so
+    /// a restore that fails has deleted as little as possible.
     ///
     /// # Errors
-    /// The first one of `take`.
+    /// Fails with the first error that `emit` returns.
     pub fn plan_restore<E>(
         &self,
         earlier: &Self,
@@ -107,7 +109,7 @@ impl Database {
         if let Some(node) = earlier.node(path) {
             plan.node(path, &node, 0)?;
         }
-        // The paths that ephemeral nodes have taken, and all below them.
+        // Paths now occupied by ephemeral nodes, and their descendants, which cannot be restored.
         let mut taken = BTreeSet::new();
         for (path, node) in earlier.tree.subtree(path) {
             let is_below = parent_of(&path).is_some_and(|(parent, _)| taken.contains(parent));
@@ -136,7 +138,8 @@ impl<E> Plan<'_, E> {
         (self.take)(RestoreStep::Write(path.to_owned(), body))
     }
 
-    /// Restores one node. If it is created, its parent's counter becomes `parent_counter` at least.
+    /// Restores one znode. If it has to be created, its parent's sequence counter is raised to at least
+    /// `parent_counter`.
     fn node(&mut self, path: &str, then: &Node<'_>, parent_counter: i32) -> Result<(), E> {
         let (stat, acl) = (then.head.stat, self.earlier.acl_of(then));
         let list = || acl.as_deref().map(<[Acl]>::to_vec);
@@ -183,7 +186,7 @@ impl<E> Plan<'_, E> {
         Ok(())
     }
 
-    /// Restores the children of a node, and with them its sequence counter. The root is the empty path here.
+    /// Restores the children of `parent` and its sequence counter. The root is passed as the empty path.
     fn children(&mut self, parent: &str, counter: i32) -> Result<(), E> {
         let (present, earlier) = (self.present, self.earlier);
         let children = || {
@@ -196,7 +199,8 @@ impl<E> Plan<'_, E> {
         let missing = children()
             .filter(|(path, _)| present.node(path).is_none())
             .count();
-        // Each creation must raise the counter, or `pzxid` stands still and clients that reconnect miss the change.
+        // Each create must raise the counter, or `pzxid` would not advance and reconnecting clients would miss the
+        // change.
         let later = i32::try_from(missing.saturating_sub(1)).unwrap_or(i32::MAX);
         for (path, node) in children() {
             self.node(&path, &node, counter.saturating_sub(later))?;
@@ -239,7 +243,7 @@ impl<E> Plan<'_, E> {
     }
 }
 
-/// The nodes above a path, from the top and without the root.
+/// Iterates over the ancestors of `path` from the top down, excluding the root.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('/')
         .skip(1)
@@ -250,7 +254,7 @@ fn is_ephemeral(node: &Node<'_>) -> bool {
     node.head.is_ephemeral
 }
 
-/// Whether the servers say what is in this node.
+/// Whether the servers, not clients, maintain the content of the node at `path`.
 fn is_servers_own(path: &str) -> bool {
     path != "/" && BUILT_IN.contains(&path) || quota::is_usage(path)
 }

@@ -1,21 +1,71 @@
-//! The shape of the tree: an ordered map for each depth, from whole paths to nodes.
+//! The znode tree: one copy-on-write ordered map per depth, from full paths to encoded znodes.
 //!
-//! So one search finds a node however deep it is, the children of a node lie side by side, a walk from the root
-//! down meets parents first, and a copy of the tree costs nothing.
+//! # The problem
+//!
+//! Every server keeps the whole tree in memory. It must find a node by path, list its children, and count its
+//! descendants. It must also serialize the tree for snapshots and for learners, which can take seconds, while writes
+//! continue. Apache's `DataTree` is a hash map from paths to node objects, each with a set of child names. It is
+//! serialized while it changes, so its snapshots are fuzzy: they are correct only after the log is replayed over them.
+//! Quorate instead makes the tree cheap to clone, so that a snapshot is the exact state at one zxid.
+//!
+//! # The algorithm
+//!
+//! `levels[d]` holds the nodes whose path has `d` components, sorted by path. The root has the empty key:
+//!
+//! ```text
+//! levels[0]   ""
+//! levels[1]   /a                /b     /zookeeper
+//! levels[2]   /a/x     /a/y     /b/x   /zookeeper/config   /zookeeper/quota
+//! levels[3]   /a/x/1   /a/x/2
+//! ```
+//!
+//! Each level is a `PagedMap`, a copy-on-write B+ tree (`db/paged.rs`). Nodes have no pointers to parents or children.
+//! The hierarchy follows from the key order, because all keys that start with `/a/` are adjacent within a level:
+//!
+//! - **Lookup** counts the slashes in the path and searches one map, however deep the node is.
+//! - **Listing** the children of `/a` scans the prefix `/a/` in the next level, and yields the names in byte order.
+//! - **Counting** the descendants of `/a` takes two rank queries per deeper level, and does not visit the nodes.
+//! - **Traversal** goes level by level, so parents come before their children, as the snapshot format requires.
+//! - **Cloning** copies one root pointer per level. A later write copies the pages on its path that are still shared,
+//!   and a snapshot releases the pages that it has serialized, so that they need not be copied.
+//! - **Loading** a snapshot bulk-loads each level from nodes in any order, and then derives the child counts.
+//!
+//! Full paths repeat their ancestors' names, but a page stores the common prefix of its keys only once (up to 512
+//! bytes). A node is not a separate allocation: its metadata is varint-encoded into the page, followed by its data
+//! (`db/node.rs`). Only data over 1 KiB has a buffer of its own, which clones share.
+//!
+//! # Invariants
+//!
+//! 1. A key in `levels[d]` contains exactly `d` slashes.
+//! 2. The parent of every node except the root exists.
+//! 3. `NodeHeader::children` is the number of the node's children, so a Stat needs no scan.
+//! 4. A change to one clone is never visible in another.
+//!
+//! `Tree` itself guarantees 1 and 4, and `TreeBuilder::finish` establishes 2 and 3. After that, `add` and `remove` rely
+//! on `Database` to check the parent or children and to update the parent's count. `release_before` deliberately breaks
+//! 2 and 3, and is only for a clone that is read once and dropped.
+//!
+//! # What is left out
+//!
+//! - ZooKeeper's semantics. Versions, digests, ACLs, ephemeral owners and quotas are maintained by `Database`. Paths
+//!   and permissions are checked before a transaction is proposed, and watches belong to connections.
+//! - Locking. A writer needs `&mut Tree`; readers borrow the tree or own a clone.
+//! - Disk storage. Pages exist only in memory. Durability comes from the transaction log and snapshots.
+//! - Moving a subtree, which would rewrite all of its keys. ZooKeeper has no such operation.
 
 use super::node::{Encoded, Head, Node};
 use super::paged::{Begin, Entry, Filling, Iter, PagedMap};
 
-/// More siblings than this are counted by a search for the last one.
+/// Once a node has this many children, the rest are counted with rank queries instead of one by one.
 const COUNTED_ONE_BY_ONE: u32 = 32;
 
-/// The nodes.
+/// All znodes, in one ordered map per depth.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tree {
     levels: Vec<PagedMap>,
 }
 
-/// In which map a path is, and under which key; `None` for what no node can have.
+/// Returns the depth of `path` and its key in the map of that depth; `None` if the path is not absolute.
 fn place(path: &str) -> Option<(usize, &str)> {
     match path {
         "" | "/" => Some((0, "")),
@@ -24,7 +74,8 @@ fn place(path: &str) -> Option<(usize, &str)> {
     }
 }
 
-/// Says how many children a node has; false when it is not there. `prefix` is what their paths begin with.
+/// Stores the child count of the node whose path is `prefix` without its trailing slash. Returns false if that node is
+/// missing.
 fn set_children(parents: &mut PagedMap, prefix: &[u8], children: u32) -> bool {
     let Some((_slash, parent)) = prefix.split_last() else {
         return children == 0;
@@ -40,19 +91,19 @@ fn set_children(parents: &mut PagedMap, prefix: &[u8], children: u32) -> bool {
     is_there
 }
 
-/// A tree from all of its nodes at once, in any order.
+/// Bulk-loads a tree from znodes in any order.
 #[derive(Debug, Default)]
 pub(super) struct Planting {
     levels: Vec<Filling>,
 }
 
 impl Planting {
-    /// Number of nodes so far.
+    /// Number of znodes added so far.
     pub(super) fn len(&self) -> u64 {
         self.levels.iter().map(Filling::len).sum()
     }
 
-    /// Adds a node; false for a path that none can have.
+    /// Adds a znode. Returns false if the path is not absolute.
     pub(super) fn add(&mut self, path: &str, head: &Head, data: Option<&[u8]>) -> bool {
         let Some((level, key)) = place(path) else {
             return false;
@@ -66,10 +117,10 @@ impl Planting {
         true
     }
 
-    /// The tree, in which each node knows how many children it has.
+    /// Builds the tree and computes each node's child count.
     ///
     /// # Errors
-    /// A node that came twice, or whose parent did not come.
+    /// Fails if a node was added twice or has no parent.
     pub(super) fn finish(self) -> Result<Tree, String> {
         let mut tree = Tree::default();
         for filling in self.levels {
@@ -85,19 +136,19 @@ impl Planting {
 }
 
 impl Tree {
-    /// Number of nodes.
+    /// Number of znodes, counting the root once.
     pub(super) fn len(&self) -> u64 {
         self.levels.iter().map(PagedMap::len).sum()
     }
 
-    /// A node; a path that no node can have (`a`, `/a/`, `//`) is simply absent.
+    /// Looks up a znode. A malformed path (`a`, `/a/`, `//`) is simply not found.
     pub(super) fn node(&self, path: &str) -> Option<Node<'_>> {
         let (level, key) = place(path)?;
         let entry = self.levels.get(level)?.get(key.as_bytes())?;
         Some(Node::decode(&entry).0)
     }
 
-    /// Adds a node; false when it is there already. Its parent has to be there and to count it.
+    /// Adds a znode; returns false if it already exists. The parent must exist, and the caller updates its child count.
     pub(super) fn add(&mut self, path: &str, head: &Head, data: Option<&[u8]>) -> bool {
         let Some((level, key)) = place(path) else {
             return false;
@@ -111,7 +162,7 @@ impl Tree {
             .is_some_and(|map| map.insert(key.as_bytes(), &value, attached))
     }
 
-    /// Changes what is kept of a node beside its data.
+    /// Edits a znode's header in place. Does nothing if the node does not exist.
     pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
         let Some((map, key)) = self.map_of(path) else {
             return;
@@ -124,7 +175,7 @@ impl Tree {
         });
     }
 
-    /// Gives a node that is there other data; `edit` changes the rest, and gets to see how long the data was.
+    /// Replaces a znode's data, if the node exists. `edit` updates the header and receives the old data length.
     pub(super) fn write(
         &mut self,
         path: &str,
@@ -153,7 +204,8 @@ impl Tree {
         }
     }
 
-    /// Removes a node without children; false when it is not there. Its parent has to count one less.
+    /// Removes a znode, which must have no children; returns false if it does not exist. The caller updates the
+    /// parent's child count.
     pub(super) fn remove(&mut self, path: &str) -> bool {
         self.map_of(path).is_some_and(|(map, key)| map.remove(key))
     }
@@ -163,10 +215,10 @@ impl Tree {
         Some((self.levels.get_mut(level)?, key.as_bytes()))
     }
 
-    /// Tells each node how many children it has, when all were added without that.
+    /// Computes the child count of every node after a bulk load.
     ///
     /// # Errors
-    /// Children without a parent.
+    /// Fails if a node has no parent.
     fn count_children(&mut self) -> Result<(), String> {
         let orphans = |prefix: &[u8]| {
             let prefix = String::from_utf8_lossy(prefix);
@@ -191,7 +243,7 @@ impl Tree {
                 }
                 children += 1;
                 if children == COUNTED_ONE_BY_ONE {
-                    // No path has this byte, so it is behind all siblings.
+                    // UTF-8 never contains 0xff, so this key sorts after all of the siblings.
                     let behind = [prefix.as_slice(), &[u8::MAX]].concat();
                     let all = nodes.rank(&behind) - nodes.rank(&prefix);
                     children = u32::try_from(all).unwrap_or(u32::MAX);
@@ -211,7 +263,7 @@ impl Tree {
             .map(|(entry, at)| entry.text_from(at))
     }
 
-    /// The lengths of those names.
+    /// Lengths of the names of a node's children, without allocating the names.
     pub(super) fn child_name_lens(&self, path: &str) -> impl Iterator<Item = usize> {
         self.child_entries(path)
             .map(|(entry, at)| entry.key_len() - at)
@@ -228,13 +280,13 @@ impl Tree {
         below.into_iter().flatten()
     }
 
-    /// Number of nodes below a path.
+    /// Number of descendants of `path`, at any depth.
     pub(super) fn count_below(&self, path: &str) -> u64 {
         let Some((level, key)) = place(path) else {
             return 0;
         };
         let first = format!("{key}/");
-        // The first text that is behind all that begins so.
+        // '0' is the byte after '/', so this is the smallest key greater than the paths of all descendants.
         let behind = format!("{key}0");
         let below = self.levels.iter().skip(level + 1);
         below
@@ -242,17 +294,17 @@ impl Tree {
             .sum()
     }
 
-    /// A node and everything below it, parents first.
+    /// Iterates over the node at `path` and its descendants, parents before children.
     pub(super) fn subtree(&self, path: &str) -> impl Iterator<Item = (String, Node<'_>)> {
         self.subtree_levels(path).flatten()
     }
 
-    /// The same, children first.
+    /// Iterates over the node at `path` and its descendants, children before parents.
     pub(super) fn subtree_upwards(&self, path: &str) -> impl Iterator<Item = (String, Node<'_>)> {
         self.subtree_levels(path).rev().flatten()
     }
 
-    /// The nodes of a subtree for each depth.
+    /// Returns one iterator per depth over the nodes of the subtree at `path`.
     fn subtree_levels(
         &self,
         path: &str,
@@ -267,7 +319,8 @@ impl Tree {
         })
     }
 
-    /// Drops the pages before `path` of this depth, and all nearer to the root. For a copy that is read once.
+    /// Drops all levels above `level`, and the pages of `level` before `path`. Only for a clone that is read once, in
+    /// order.
     pub(super) fn release_before(&mut self, level: usize, path: &[u8]) {
         let above = self.levels.iter_mut().take(level);
         for map in above.filter(|map| map.len() > 0) {
@@ -278,7 +331,7 @@ impl Tree {
         }
     }
 
-    /// The nodes of one depth from `path` on; `None` when there are none so deep.
+    /// Iterates over the nodes at depth `level`, starting at `path`; `None` if the tree has no such level.
     pub(super) fn level(&self, level: usize, path: &[u8]) -> Option<Iter<'_>> {
         Some(self.levels.get(level)?.iter_from(path))
     }

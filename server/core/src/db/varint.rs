@@ -1,9 +1,9 @@
-//! Numbers in as few bytes as they need, for what is kept in memory only.
+//! Variable-length integers (LEB128), used only for in-memory encodings.
 
-/// The most bytes that one takes.
+/// Maximum length of an encoded `u64`, in bytes.
 pub(super) const MAX: usize = 10;
 
-/// Writes a number: seven bits a byte, the lowest first.
+/// Appends `number` as a varint: seven bits per byte, least significant first.
 pub(super) fn put(to: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         to.push(number.to_le_bytes()[0] | 0x80);
@@ -12,7 +12,7 @@ pub(super) fn put(to: &mut Vec<u8>, mut number: u64) {
     to.push(number.to_le_bytes()[0]);
 }
 
-/// Takes a number off the front.
+/// Decodes a varint from the front of `from` and advances the slice.
 pub(super) fn take(from: &mut &[u8]) -> u64 {
     let (mut number, mut shift) = (0, 0);
     while let Some((byte, rest)) = from.split_first() {
@@ -26,7 +26,7 @@ pub(super) fn take(from: &mut &[u8]) -> u64 {
     number
 }
 
-/// Writes a number that is mostly near to zero, on either side.
+/// Appends a signed number in zigzag encoding, which is short for values near zero.
 pub(super) fn put_signed(to: &mut Vec<u8>, number: i64) {
     put(
         to,
@@ -34,7 +34,7 @@ pub(super) fn put_signed(to: &mut Vec<u8>, number: i64) {
     );
 }
 
-/// Takes what [`put_signed`] wrote.
+/// Decodes a number written by [`put_signed`] and advances the slice.
 pub(super) fn take_signed(from: &mut &[u8]) -> i64 {
     let raw = take(from);
     (raw >> 1).cast_signed() ^ -(raw & 1).cast_signed()

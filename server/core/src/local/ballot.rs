@@ -1,4 +1,4 @@
-//! What this server brings to the next election, and what it keeps of the last.
+//! The election state that outlives an election: the last result, and the inputs for the next one.
 
 use std::collections::BTreeMap;
 
@@ -9,65 +9,65 @@ use crate::election::Vote;
 use crate::status::ElectionCause;
 use crate::time::Mono;
 
-/// A backoff grows to 16 times its base.
+/// Maximum number of times that a backoff doubles, which caps it at 16 times its base.
 const BACKOFF_DOUBLINGS_MAX: u32 = 4;
 
-/// Who is to lead next, as the last leader left it.
+/// The next leader, as chosen by a leadership transfer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Next {
-    /// This server, without an election.
+    /// `leader` takes over directly, without an election.
     Designated {
-        /// Id of the leader.
+        /// The id of the next leader.
         leader: Sid,
-        /// What caused the election.
+        /// The cause to report for the change of leader.
         cause: ElectionCause,
     },
-    /// The next election is to elect this one.
+    /// An election is held, in which this server votes for `to`.
     VoteFor {
-        /// Id of the receiver.
+        /// The id of the server that is to win the election.
         to: Sid,
-        /// What caused the election.
+        /// The cause to report for the election.
         cause: ElectionCause,
     },
 }
 
-/// Votes, and who may lead.
+/// Election state that is kept across roles.
 #[derive(Debug)]
 pub(crate) struct Ballot {
-    /// The vote that made the present role, for servers that look.
+    /// The vote that led to the current role. It is the reply to servers that are looking for a leader.
     pub(crate) vote: Vote,
     pub(crate) round: Round,
-    /// When other servers were heard last, but for the present role.
+    /// The time of the last message from each server, not counting the connections of the current role.
     pub(crate) heard: BTreeMap<Sid, Mono>,
-    /// The leader whose connection ended; for the next election only.
+    /// The leader whose connection was lost. Consumed by the next election.
     pub(crate) lost_leader: Option<Sid>,
-    /// Votes that came before this server could look; the last of each voter.
+    /// The latest notification from each voter that arrived while this server was waiting for its disk to drain.
     pub(crate) early_votes: BTreeMap<Sid, Notification>,
-    /// Who is to lead next; for the next election only.
+    /// The successor chosen by a leadership transfer. Consumed by the next election.
     pub(crate) next: Option<Next>,
-    /// Who leads next by the word of a reconfiguration, without an election.
+    /// The leader chosen by a reconfiguration, which takes over without an election.
     pub(crate) designated: Option<Sid>,
-    /// Why the next election is held.
+    /// The cause to report for the next election.
     pub(crate) cause: ElectionCause,
-    /// True if this observer connects to the leader itself next time, because no observer master could serve it.
+    /// True if this observer will connect directly to the leader next time, because no observer master could serve it.
     pub(crate) bypass_masters: bool,
-    /// The roles that have ended without serving since this server last served.
+    /// Number of consecutive roles that ended before this server began to serve.
     pub(crate) failed_attempts: u32,
     pub(crate) standing_back: Option<StandingBack>,
 }
 
-/// A server that has failed to lead has no vote for a while. It may have the best history, and win every election although
-/// nobody can reach its quorum port.
+/// A server that failed to lead abstains from voting for a while. Otherwise, if it has the best history, it could win
+/// every election even though no server can reach its quorum port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StandingBack {
-    /// No other voter has begun to vote yet.
+    /// The abstention timer has not started, because no other voter has voted yet.
     Waiting,
-    /// The others may elect a leader until then. Afterwards they may need this server's vote.
+    /// This server abstains until this time. After that it votes again, because the others may need its vote.
     Until(Mono),
 }
 
 impl Ballot {
-    /// `base_ms`, doubled for each failed attempt.
+    /// Returns `base_ms` doubled for each failed attempt, up to a factor of 16.
     pub(crate) fn backoff_ms(&self, base_ms: u64) -> u64 {
         base_ms << self.failed_attempts.min(BACKOFF_DOUBLINGS_MAX)
     }

@@ -1,5 +1,5 @@
-//! The configs of the ensemble at one member: what is proposed, what is in force, and what that
-//! changes for its role (`QuorumPeer.setLastSeenQuorumVerifier`, `QuorumPeer.processReconfig`).
+//! Tracks a server's proposed and committed configs, and decides whether a new config ends its role. Mirrors Apache's
+//! `QuorumPeer.setLastSeenQuorumVerifier` and `QuorumPeer.processReconfig`.
 
 use zk_wire::membership::{Membership, ServerSpec};
 use zk_wire::{Round, Sid, Zxid};
@@ -15,20 +15,21 @@ fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     a.quorum_places() == b.quorum_places()
 }
 
-/// Whether a history that ends at `last` can contain the proposal of `config`. The version that a first leader assigns
-/// has counter 0 and no transaction, so it always counts.
+/// Whether a history that ends at `last` can contain the proposal of `config`. The version that the first leader
+/// assigns has counter 0 and no transaction, so it counts as part of every history.
 pub(super) fn is_in_history(config: &Membership, last: Zxid) -> bool {
     let proposed_at = Zxid::from_wire(config.version);
     proposed_at <= last || proposed_at.counter() == 0
 }
 
 impl Local {
-    /// Whether configs are taken from others at all.
+    /// Whether this server accepts configs from other servers.
     fn reconfigurable(&self) -> bool {
         self.cfg.reconfig.enabled && self.cfg.membership.is_some()
     }
 
-    /// A config is proposed, or none any more: the word of the leader, or of the log.
+    /// Records `next` as the last proposed config. A config that is not newer than the committed one withdraws the
+    /// proposal.
     pub(crate) fn see_config(&mut self, next: Membership, out: &mut Outputs) {
         if self.reconfigurable() && self.ensemble.propose(next) {
             self.tell_configs(out);
@@ -44,7 +45,7 @@ impl Local {
         }
     }
 
-    /// What is known; `None` when there is no ensemble.
+    /// The committed and proposed configs; `None` in standalone mode.
     pub(crate) fn configs(&self) -> Option<Configs> {
         self.cfg.membership.as_ref()?;
         Some(Configs {
@@ -61,8 +62,8 @@ impl Local {
         self.disk(DiskOp::Config(Box::new(configs)), None, out);
     }
 
-    /// A config is in force. True when this server has to leave its role: for another leader, who
-    /// is designated or to be found, or because it has or loses a vote.
+    /// Makes `next` the committed config, if it is newer. Returns true if this server must end its role, because the
+    /// leader changes or because this server switches between voter and observer.
     pub(crate) fn activate_config(
         &mut self,
         next: Membership,
@@ -106,7 +107,7 @@ impl Local {
         true
     }
 
-    /// Whether the leader has no vote any more, or another address.
+    /// Whether the new config removed the leader, left it without a vote, or changed its quorum address.
     fn leader_is_gone(&self, before: &Membership) -> bool {
         let Some(leader) = self.ballot.vote.leader else {
             return false;
@@ -115,14 +116,14 @@ impl Local {
         let voter = |m: &Membership| m.voters().any(|sid| sid == leader);
         match (before.servers.get(&leader), now.servers.get(&leader)) {
             (Some(old), Some(new)) if voter(before) && voter(now) => !same_quorum_address(old, new),
-            // It was elected to bring about the config that gives it a vote.
+            // A leader that was not a voter before was elected to commit the config that makes it one, so it stays.
             (_, Some(_)) => voter(before) || !voter(now),
             _ => true,
         }
     }
 
-    /// Who leads once `next` is in force: this server if it still can, else the voter of `next` that
-    /// acknowledged most (`Leader.getDesignatedLeader`).
+    /// Chooses the leader for the config `next`: this server if it remains a voter at the same address, otherwise the
+    /// voter of `next` that has acknowledged the highest zxid. Mirrors Apache's `Leader.getDesignatedLeader`.
     pub(crate) fn designate(
         &self,
         next: &Membership,

@@ -1,4 +1,4 @@
-//! Disk operations under way, and what may be said once they are durable.
+//! Tracks the disk operations in flight, and the acknowledgements that must wait until they are durable.
 
 use std::collections::VecDeque;
 
@@ -7,26 +7,27 @@ use zk_wire::{Epoch, Zxid};
 use crate::io::{DiskOp, DiskSeq, LinkId, Output, Outputs};
 use crate::time::Mono;
 
-/// Memory of a transaction that waits for the disk, beside its bytes.
+/// Estimated memory overhead in bytes of a transaction that waits for the disk.
 const APPEND_OVERHEAD: u64 = 256;
 
-/// What to do once an operation, and so all before it, is durable.
+/// An action to take once a disk operation, and hence every earlier one, is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum After {
-    /// Leader: count itself for this proposal.
+    /// The leader counts its own acknowledgement of this proposal.
     SelfAck(Zxid),
-    /// Leader: the epoch is promised; tell the learners.
+    /// The leader's `acceptedEpoch` is durable, so it can propose the epoch to its learners.
     EpochPromised(Epoch),
-    /// Leader: its own epoch and history are durable.
+    /// The leader's `currentEpoch` and initial history are durable.
     EpochBegun,
-    /// Learner: acknowledge this zxid to the leader.
+    /// The learner acknowledges this zxid to its leader.
     Ack(LinkId, Zxid),
-    /// Learner: its promise is durable; answer LEADERINFO.
+    /// The learner's `acceptedEpoch` is durable, so it answers LEADERINFO with ACKEPOCH.
     AckEpoch(LinkId),
 }
 
 impl After {
-    /// Becomes `later` if both acknowledge proposals: the later one says what both say.
+    /// Replaces `self` with `later` and returns true if both acknowledge proposals, since such acknowledgements are
+    /// cumulative.
     pub(crate) fn absorb(&mut self, later: Self) -> bool {
         let both = self.acks_a_proposal() && later.acks_a_proposal();
         if both {
@@ -35,29 +36,29 @@ impl After {
         both
     }
 
-    /// The acknowledgement of NEWLEADER has the counter 0.
+    /// Whether this acknowledges a proposal, as opposed to NEWLEADER, whose zxid has counter 0.
     fn acks_a_proposal(self) -> bool {
         matches!(self, Self::SelfAck(zxid) | Self::Ack(_, zxid) if zxid.counter() != 0)
     }
 }
 
-/// The operations given out, in order.
+/// The disk operations that the core has issued, and how many of them are durable.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     issued: u64,
     done: u64,
-    /// What waits, with the role that it is for: what a past role wanted to say is not said.
+    /// Pending actions as (sequence number, role generation, action). Those of an earlier role are dropped.
     waiting: VecDeque<(u64, u64, After)>,
-    /// The appends that are not durable: number, zxid and memory.
+    /// Log appends that are not yet durable, as (sequence number, zxid, memory in bytes).
     appends: VecDeque<(u64, Zxid, u64)>,
-    /// Invariant: the sum of that memory.
+    /// Invariant: the sum of the memory of all `appends`.
     backlog_bytes: u64,
-    /// Since when the disk has had work and completed none. Invariant: `None` exactly while it is idle.
+    /// The time since which the disk has had work without completing any. Invariant: `None` exactly while it is idle.
     busy_since: Option<Mono>,
 }
 
 impl Disk {
-    /// Gives an operation out.
+    /// Issues a disk operation to the shell and returns its sequence number.
     pub(crate) fn submit(
         &mut self,
         op: DiskOp,
@@ -80,7 +81,7 @@ impl Disk {
         seq
     }
 
-    /// Everything up to `through` is durable; gives what the present role waited for.
+    /// Marks all operations up to `through` as durable. Returns the actions that are now due for the current `role`.
     pub(crate) fn done(&mut self, through: DiskSeq, role: u64, now: Mono) -> Vec<After> {
         self.done = self.done.max(through.0);
         self.busy_since = (!self.is_idle()).then_some(now);
@@ -99,17 +100,17 @@ impl Disk {
         due
     }
 
-    /// The memory of the transactions that are not durable.
+    /// Memory in bytes of the logged transactions that are not yet durable.
     pub(crate) fn backlog_bytes(&self) -> u64 {
         self.backlog_bytes
     }
 
-    /// The oldest transaction that is not durable.
+    /// The zxid of the oldest logged transaction that is not yet durable.
     pub(crate) fn oldest_append(&self) -> Option<Zxid> {
         self.appends.front().map(|(_, zxid, _)| *zxid)
     }
 
-    /// Since when the disk has had work and completed none.
+    /// The time since which the disk has had work without completing any; `None` while it is idle.
     pub(crate) fn busy_since(&self) -> Option<Mono> {
         self.busy_since
     }
@@ -122,7 +123,7 @@ impl Disk {
         DiskSeq(self.done)
     }
 
-    /// Whether everything that was given out is durable.
+    /// Whether all issued disk operations are durable.
     pub(crate) fn is_idle(&self) -> bool {
         self.done == self.issued
     }

@@ -1,4 +1,4 @@
-//! The recent committed transactions, and how to synchronize a learner with them.
+//! The recent transactions kept in memory, and the choice between DIFF, TRUNC and SNAP for a learner.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use zk_wire::Zxid;
 use crate::config::HistoryLimits;
 use crate::db::{Recent, keep_recent};
 
-/// Applied transactions, oldest first, without gaps within an epoch.
+/// The most recent transactions, including any uncommitted tail. Oldest first, without gaps within an epoch.
 #[derive(Debug)]
 pub(crate) struct History {
     recent: VecDeque<Recent>,
@@ -15,17 +15,17 @@ pub(crate) struct History {
     max: HistoryLimits,
 }
 
-/// How a learner is synchronized.
+/// The method by which a learner is synchronized with the leader's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncPlan {
-    /// It has a prefix of the history: it gets what is after its last transaction.
+    /// The learner has a prefix of the history and receives the transactions after it.
     Diff,
-    /// It has transactions that never were: it cuts its log behind `keep`, and gets what follows there.
+    /// The learner has transactions that were never committed. It truncates its log after `keep` and receives the rest.
     Trunc {
         /// Last zxid to keep.
         keep: Zxid,
     },
-    /// Too far behind, or of another history: the whole state.
+    /// The learner is too far behind or has a different history, and receives a snapshot.
     Snap,
 }
 
@@ -46,30 +46,30 @@ impl History {
         keep_recent(&mut self.recent, &mut self.bytes, entry, self.max);
     }
 
-    /// Forgets what is behind `to`.
+    /// Removes the transactions after `to`.
     pub(crate) fn cut(&mut self, to: Zxid) {
         while let Some(last) = self.recent.pop_back_if(|e| e.zxid() > to) {
             self.bytes -= last.memory();
         }
     }
 
-    /// How many are kept.
+    /// Number of transactions kept in memory.
     pub(crate) fn len(&self) -> u64 {
         self.recent.len() as u64
     }
 
-    /// Forgets all; gives what that was.
+    /// Removes and returns all transactions.
     pub(crate) fn take(&mut self) -> VecDeque<Recent> {
         self.bytes = 0;
         std::mem::take(&mut self.recent)
     }
 
-    /// The oldest that is kept.
+    /// The zxid of the oldest transaction kept in memory.
     pub(crate) fn first(&self) -> Option<Zxid> {
         self.recent.front().map(Recent::zxid)
     }
 
-    /// Whether there is a history here, and it begins after `zxid`.
+    /// Whether the oldest transaction in memory is newer than `zxid`; false if there is none.
     pub(crate) fn begins_after(&self, zxid: Zxid) -> bool {
         // #[gamma::skip(relational.gt_to_ge, reason = "a learner at the first entry gets DIFF before this is asked")]
         self.first().is_some_and(|first| first > zxid)
@@ -87,17 +87,17 @@ impl History {
             .is_ok()
     }
 
-    /// Chooses how to synchronize a learner.
+    /// Chooses DIFF, TRUNC or SNAP to synchronize a learner.
     ///
-    /// `learner` is the last zxid that it has logged, committed or not; `applied` is the state of
-    /// this server; `cuts_epochs`: whether it can cut its log where another epoch follows, which Apache's cannot.
-    /// Zab, synchronization phase; mirrors `LearnerHandler.syncFollower`.
+    /// `learner` is the last zxid that the learner has logged, committed or not, and `applied` is the zxid of this
+    /// server's state. `truncates_across_epochs` says whether the learner can truncate its log and continue with a
+    /// later epoch, which an Apache server cannot. Zab, synchronization phase; mirrors `LearnerHandler.syncFollower`.
     pub(crate) fn sync_plan(&self, applied: Zxid, learner: Zxid, cuts_epochs: bool) -> SyncPlan {
         if learner == applied {
             return SyncPlan::Diff;
         }
         let (Some(first), Some(last)) = (self.recent.front(), self.recent.back()) else {
-            // Nothing but a state: only who has more of the same epoch can be synchronized by less.
+            // With no transactions in memory, only a learner that is ahead within the same epoch can avoid a snapshot.
             // #[gamma::skip(relational.gt_to_ge, reason = "equality has returned before")]
             return if learner > applied
                 && learner.epoch() == applied.epoch()
@@ -109,7 +109,7 @@ impl History {
             };
         };
         let (min, max) = (first.zxid(), last.zxid());
-        // A learner at the very start of an epoch has no transaction of it.
+        // A zxid with counter 0 marks the start of an epoch: the learner has no transaction of that epoch.
         let epoch_start = learner.counter() == 0;
         if learner > max && !epoch_start {
             return SyncPlan::Trunc { keep: max };
@@ -120,8 +120,8 @@ impl History {
         if epoch_start || self.knows(learner) {
             return SyncPlan::Diff;
         }
-        // In the range but unknown: the last transactions of a leader that nobody followed. Whatever is committed
-        // and older is in the log of this learner, too, or its epoch would not have begun.
+        // The learner's zxid is within the range but not in the history: it is an uncommitted proposal of an old
+        // leader. The learner also has all older committed transactions, or that leader's epoch could not have begun.
         // #[gamma::skip(relational.lt_to_le, reason = "the learner is at no known entry")]
         let older = self.recent.partition_point(|e| e.zxid() < learner);
         let older = older.checked_sub(1).and_then(|at| self.recent.get(at));
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(plan(z(1, 2)), SyncPlan::Snap);
         assert_eq!(plan(z(3, 0)), SyncPlan::Snap);
         assert_eq!(plan(Zxid::ZERO), SyncPlan::Snap);
-        // The leader has begun epoch 3, and a learner has all of what was before.
+        // The leader has begun epoch 3, and the learner has every earlier transaction.
         assert_eq!(h.sync_plan(z(3, 0), z(2, 2), false), SyncPlan::Diff);
         assert_eq!(h.after(z(1, 5)).count(), 2);
         assert_eq!(
@@ -193,7 +193,7 @@ mod tests {
         );
     }
 
-    /// After a snapshot there is a state, and no transaction yet.
+    /// After loading a snapshot, a server has a state but no transactions in memory.
     #[test]
     fn who_has_more_than_a_mere_state_cuts_it_and_who_has_less_gets_the_state() {
         let z = |counter| Zxid::new(Epoch(1), counter);

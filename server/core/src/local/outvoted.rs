@@ -1,5 +1,5 @@
-//! This server's data is not that of a quorum: it serves nobody and has no vote until a leader's state has
-//! replaced its own.
+//! Handles a server whose data differs from the quorum's (it is "outvoted"). Such a server neither serves clients nor
+//! votes until a leader's snapshot has replaced its state.
 
 use zk_wire::Zxid;
 
@@ -9,8 +9,8 @@ use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 
 impl Local {
-    /// A quorum has other data than this server. That is written down before anything follows from it: who is killed
-    /// in between must not serve them again.
+    /// Records that this server's data differs from the quorum's. The mark goes to disk before any other reaction, so
+    /// that a server that crashes now does not serve the data after a restart.
     pub(crate) fn is_outvoted(&mut self, out: &mut Outputs) {
         let sid = self.cfg.sid;
         out.push(Output::Event(PeerEvent::Outvoted { sid }));
@@ -18,9 +18,9 @@ impl Local {
         self.disk(DiskOp::Distrust, None, out);
     }
 
-    /// The leader's history was continued without a quorum, and this server has no part in it: the two may part
-    /// anywhere, and zxids do not tell where. So the leader's state replaces all that is here. (Voters have compared
-    /// their histories with the leader's before it leads.)
+    /// Requests a snapshot because the leader's history was continued without a quorum (the epoch leaped) and without
+    /// this server. The two histories may diverge anywhere, and zxids do not show where. Voters are exempt: they
+    /// compare their histories with the leader's before it leads.
     pub(crate) fn was_left_behind(&mut self, out: &mut Outputs) {
         if self.history_end() == Zxid::ZERO || self.ensemble.votes_now(self.cfg.sid) {
             return;
@@ -32,7 +32,8 @@ impl Local {
         self.disk(DiskOp::Distrust, None, out);
     }
 
-    /// Gives up what is here, if it was outvoted; to be called when the role has ended.
+    /// If this server was outvoted, marks its history as damaged and closes its clients. Call this after the role has
+    /// ended.
     pub(crate) fn give_up_state(&mut self, out: &mut Outputs) {
         if !std::mem::take(&mut self.worth.outvoted) {
             return;
@@ -40,7 +41,7 @@ impl Local {
         self.worth.history_state = HistoryState::Damaged;
         self.worth.wants_snapshot = true;
         self.restored = None;
-        // What they have read may never have been.
+        // Close all client connections: they may have read data that the quorum never had.
         self.clients.state_replaced(true, out);
     }
 }

@@ -1,4 +1,4 @@
-//! The evidence with which suspended connections resume under the next leader.
+//! Determines what is known for certain when suspended client connections resume under a new leader.
 
 use zk_wire::quorum::MoveId;
 use zk_wire::{Epoch, SessionId};
@@ -7,38 +7,41 @@ use super::Local;
 use crate::request::clients::{Released, ResumeGuarantees};
 use crate::time::Mono;
 
-/// State of the connections that continue when the next leader is established.
+/// State for resuming suspended client connections once a leader is established.
 #[derive(Debug, Default)]
 pub(crate) struct Resuming {
-    /// Requests that no longer have to wait. They are handled before the present input ends.
+    /// Requests that no longer have to wait. They are handled before the current input ends.
     pub(crate) released: Vec<Released>,
-    /// True if a leader was established during the present input.
+    /// True if a leader was established during the current input, so suspended connections must be resumed.
     pub(crate) due: bool,
-    /// The last epoch in which this server served. Invariant: when it began to, every open connection either was the
-    /// latest of its session, or that epoch's leader knew a later one.
+    /// The last epoch in which this server served. Invariant: when it began to serve, each open connection was its
+    /// session's newest, or that epoch's leader knew of a newer one.
     served: Option<Epoch>,
-    /// True if the leader of `served` has stopped serving, and this server has all of its moves.
+    /// True if the leader of the last served epoch has stopped serving, and this server knows all session moves under
+    /// it.
     pub(crate) sealed: bool,
 }
 
 impl Local {
-    /// Records a reconnect of a session, which makes its older connection here stale.
+    /// Records that a session reconnected, which makes its older connection on this server stale.
     pub(crate) fn record_move(&mut self, session: SessionId, id: MoveId) {
         self.moves.record(session, id);
-        // These bugs learn of moves only while the server serves.
+        // With these deliberate bugs, session moves are noticed only while the server is serving.
         let bugs = self.cfg.bugs;
         if self.serving || !(bugs.moves_guessed_from_time() || bugs.nobody_moved()) {
             self.clients.session_moved(session, id);
         }
     }
 
-    /// Returns what is proven now that this server serves in the current epoch.
+    /// Returns what is certain about in-flight writes and session moves, now that this server serves in the current
+    /// epoch.
     pub(crate) fn resume_guarantees(&mut self, now: Mono) -> ResumeGuarantees {
         let (epoch, bugs) = (self.epochs.current, self.cfg.bugs);
         let sealed = std::mem::take(&mut self.resuming.sealed);
         let served = self.resuming.served.replace(epoch);
         let Some(served) = served.filter(|served| *served != epoch) else {
-            // The same leader still knows the owner of each session, and may still commit the writes that it got.
+            // The leader is unchanged: it still knows the owner of each session, and may still commit the writes it
+            // received.
             return ResumeGuarantees {
                 writes_resolved: bugs.rejoining_settles_writes(),
                 moves_known: true,

@@ -2,19 +2,19 @@
 
 use crate::time::{Mono, Now};
 
-/// Ticks for which the old role is kept at most.
+/// Maximum number of ticks for which the old role continues after a reconfiguration changed it.
 const TICKS_MAX: u64 = 2;
 
-/// The end of the old role.
+/// A pending switch between follower and observer, with the deadline for ending the old role.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RoleChange {
     until: Mono,
-    /// Whether clients are held by now.
+    /// Whether the client connections have already been suspended for this role change.
     pub(crate) holds: bool,
 }
 
 impl RoleChange {
-    /// Begins; the new role comes after two ticks at the latest.
+    /// Starts a role change whose deadline is two ticks from `now`.
     pub(crate) fn begin(now: Now, tick_ms: u64) -> Self {
         Self {
             until: now.mono.plus(TICKS_MAX * tick_ms),
@@ -22,7 +22,7 @@ impl RoleChange {
         }
     }
 
-    /// When the old role ends at the latest.
+    /// The deadline for ending the old role.
     pub(crate) fn until(self) -> Mono {
         self.until
     }

@@ -1,17 +1,17 @@
-//! When a server writes its next snapshot.
+//! Decides when a server writes its next snapshot.
 
-/// How much longer than `snapCount` the log may get, if the tree is large.
+/// With a large tree, a snapshot may be postponed until the log has this many times `snapCount` transactions.
 const LONGEST: u64 = 3;
 
-/// The log since the last snapshot was begun, or since the start.
+/// Counts the transactions and bytes logged since the last snapshot began, or since startup.
 #[derive(Debug)]
 pub(crate) struct SnapshotSchedule {
-    /// `snapCount`.
+    /// The `snapCount` setting: the approximate number of transactions between snapshots.
     count: u64,
     bytes_max: u64,
     txns: u64,
     bytes: u64,
-    /// Transactions after which the next one is due.
+    /// The randomized number of transactions after which the next snapshot is due.
     after: u64,
     random: u64,
 }
@@ -30,25 +30,27 @@ impl SnapshotSchedule {
         schedule
     }
 
-    /// Transactions in the log.
+    /// Number of transactions logged since the last snapshot began.
     pub(crate) fn txns(&self) -> u64 {
         self.txns
     }
 
-    /// A transaction of so many bytes was logged.
+    /// Counts a logged transaction of `len` bytes.
     pub(super) fn logged(&mut self, len: usize) {
         self.txns += 1;
         self.bytes += len as u64;
     }
 
-    /// Whether a snapshot of so many bytes is due. A large tree is not written anew for every few changes, but a
-    /// restart must not have to read many of them either.
+    /// Whether a snapshot is due, given its estimated size in bytes. A large snapshot waits until the log has a quarter
+    /// of its size, so that it is not rewritten for a few changes, but not so long that replay after a restart gets
+    /// slow.
     pub(super) fn is_due(&self, snapshot_len: u64) -> bool {
         let is_long = self.bytes >= snapshot_len / 4 || self.txns > LONGEST * self.count;
         self.txns > self.after && is_long || self.bytes > self.bytes_max
     }
 
-    /// A snapshot is begun. Members do that at different moments: between half and all of `snapCount`.
+    /// Resets the counters when a snapshot begins. The next threshold is random, between half and all of `snapCount`,
+    /// so that the members do not all write snapshots at once.
     pub(super) fn begun(&mut self) {
         (self.txns, self.bytes) = (0, 0);
         // Numerical Recipes' 64-bit LCG; the quality does not matter, the spread does.
@@ -65,7 +67,7 @@ impl SnapshotSchedule {
 mod tests {
     use super::*;
 
-    /// Transactions of 100 bytes until a snapshot of so many bytes is due.
+    /// Returns how many 100-byte transactions are logged before a snapshot of `snapshot_len` bytes is due.
     fn due_after(snapshot_len: u64) -> u64 {
         let mut schedule = SnapshotSchedule::new(100, 100_000, 7);
         while !schedule.is_due(snapshot_len) {

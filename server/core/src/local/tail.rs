@@ -1,5 +1,5 @@
-//! The uncommitted tail: logged transactions that are not known to be committed while no leader is established.
-//! They are applied, answered and notified when one is.
+//! The uncommitted tail: transactions that are logged but not known to be committed, while no leader is established.
+//! They are applied, with their replies and notifications, once a leader is established.
 
 use std::collections::VecDeque;
 
@@ -7,10 +7,10 @@ use zk_wire::Zxid;
 
 use crate::db::Entry;
 
-/// Bytes of history that wait for a leader to be established at most.
+/// Maximum size of the uncommitted tail in bytes. A larger tail is applied to the tree early.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The transactions, oldest first.
+/// The logged transactions that are not known to be committed, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     entries: VecDeque<Entry>,
@@ -18,24 +18,22 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// One more waits.
     pub(super) fn push(&mut self, entry: Entry) {
         self.bytes += entry.raw.len() as u64;
         self.entries.push_back(entry);
     }
 
-    /// Whether they are too much to wait with.
     pub(super) fn is_too_much(&self) -> bool {
         self.bytes > BYTES_MAX
     }
 
-    /// All of them, which do not wait any more.
+    /// Removes and returns all transactions.
     pub(super) fn take(&mut self) -> VecDeque<Entry> {
         self.bytes = 0;
         std::mem::take(&mut self.entries)
     }
 
-    /// Forgets what is behind `to`.
+    /// Removes the transactions after `to`.
     pub(super) fn cut(&mut self, to: Zxid) {
         while let Some(last) = self.entries.pop_back_if(|entry| entry.zxid() > to) {
             self.bytes -= last.raw.len() as u64;
@@ -46,7 +44,7 @@ impl Tail {
         self.entries.iter()
     }
 
-    /// The last of them.
+    /// The zxid of the newest transaction in the tail.
     pub(super) fn last(&self) -> Option<Zxid> {
         self.entries.back().map(Entry::zxid)
     }

@@ -1,4 +1,5 @@
-//! What this server's own data is worth: whether it is whole, and whether it is that of the others.
+//! Tracks the integrity of this server's data: whether its history is complete, and whether its digests match the
+//! leader's.
 
 use std::collections::VecDeque;
 
@@ -7,35 +8,35 @@ use zk_wire::Zxid;
 use crate::db::{Entry, HistoryState};
 use crate::status::PeerEvent;
 
-/// Digests that are remembered (`DataTree.DIGEST_LOG_LIMIT`).
+/// Maximum number of past tree digests that are kept (Apache's `DataTree.DIGEST_LOG_LIMIT`).
 const DIGESTS_MAX: usize = 1024;
 
-/// A digest is remembered at each zxid that is a multiple of this (`DataTree.DIGEST_LOG_INTERVAL`).
+/// The tree digest is recorded at each zxid that is a multiple of this (Apache's `DataTree.DIGEST_LOG_INTERVAL`).
 const DIGEST_INTERVAL: u64 = 128;
 
-/// What is known of it.
+/// The completeness of this server's history and the results of its digest checks.
 #[derive(Debug)]
 pub(crate) struct Worth {
-    /// Whether this server has all that it ever acknowledged; if not, it has no vote until a leader
-    /// has synchronized it.
+    /// Whether this server has every transaction that it ever acknowledged. If not, it has no vote until a leader has
+    /// synchronized it.
     pub(crate) history_state: HistoryState,
-    /// What is on disk is not a history that a leader could continue: ask for its whole state.
+    /// True if the leader cannot continue the history on this disk, so this server must ask for a snapshot.
     pub(crate) wants_snapshot: bool,
-    /// Until here the state that a leader sent while it went on (Apache's do) has what came later in
-    /// it by chance: its digests mean nothing before.
+    /// Digests are not checked before this zxid, because the leader's snapshot was fuzzy (as Apache's are) and may
+    /// already contain later changes.
     pub(crate) fuzzy_until: Option<Zxid>,
-    /// Transactions after which the tree was not that of the leader.
+    /// Number of transactions after which the tree digest differed from the leader's.
     pub(crate) mismatches: u64,
-    /// Whether one was live, and the leader does not know of it yet.
+    /// True if a live transaction had a digest mismatch that has not been reported to the leader yet.
     pub(crate) differs: bool,
-    /// Whether a quorum has other data than this server, which gives up its own with its role.
+    /// True if the quorum's data differs from this server's, which will be abandoned when the current role ends.
     pub(crate) outvoted: bool,
-    /// Digests at some transactions, oldest first.
+    /// Tree digests sampled every `DIGEST_INTERVAL` zxids, oldest first.
     pub(crate) digests: VecDeque<(Zxid, u64)>,
 }
 
 impl Worth {
-    /// Of what was found on disk.
+    /// Starts from the history state that recovery found on disk.
     pub(super) fn new(history_state: HistoryState) -> Self {
         Self {
             history_state,
@@ -48,7 +49,8 @@ impl Worth {
         }
     }
 
-    /// Compares the digest that the tree has after a transaction with the one that the leader put into it.
+    /// Compares `found`, the tree digest after `entry`, with the leader's digest in `entry`. Returns an event on a
+    /// mismatch.
     pub(super) fn compare(
         &mut self,
         entry: &Entry,

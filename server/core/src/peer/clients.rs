@@ -1,8 +1,8 @@
-//! Clients of this server, whatever its role: their first frame, every later one, and the sessions
-//! that begin and end with them (`ZooKeeperServer.processConnectRequest`, `submitRequestNow`).
+//! Handles this server's clients in any role: connect requests, later frames, and the creation and end of their
+//! sessions. Mirrors Apache's `ZooKeeperServer.processConnectRequest` and `submitRequestNow`.
 //!
-//! A session is one of two kinds. The leader tracks those that all know; each server tracks its own
-//! local ones, which become known to all with their first ephemeral.
+//! A global session is replicated and tracked by the leader. A local session is known only to its server, and may be
+//! upgraded to a global one when it creates its first ephemeral node.
 
 use zk_wire::client::connect::session_password;
 use zk_wire::client::request::{CreateOp, CreateRequest};
@@ -18,7 +18,7 @@ use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Peer {
-    /// A client's first frame; the checks in Apache's order.
+    /// Handles a client's connect request. The checks run in the same order as in Apache ZooKeeper.
     pub(super) fn client_connect(
         &mut self,
         conn: ConnId,
@@ -69,7 +69,7 @@ impl Peer {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let local = &mut self.local;
-        // Without a quorum no session can be made known to all, and nobody misses that: it may only read.
+        // Without a quorum no global session can be created. A read-only client does not need one.
         let begins_locally = local.clients.is_read_only()
             || local.cfg.sessions.local && local.cfg.membership.is_some();
         let known = local.db.session_count() + local.local_sessions.len();
@@ -94,7 +94,7 @@ impl Peer {
         self.create_session(session, timeout_ms, now, out)
     }
 
-    /// Makes a session known to all.
+    /// Creates a global session, through a createSession transaction.
     pub(super) fn create_session(
         &mut self,
         session: SessionId,
@@ -135,7 +135,7 @@ impl Peer {
             out.push(Output::CloseClient { conn, why });
             return;
         }
-        // Checked before anything else: a wrong password must not cost the owner its connection.
+        // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
         if request.password != session_password(session).as_slice() {
             let frame = ConnectResponse::refusal(request.read_only).encode();
             out.push(Output::ToClient { conn, frame });
@@ -167,7 +167,7 @@ impl Peer {
             Role::Leading(leading) if !here => {
                 leading.reopen_session(returning, local, now, out);
             }
-            // Only this server knows it, but what its last connection asked may be under way.
+            // A local session needs no revalidation, but requests from its previous connection may still be in flight.
             Role::Learner(learner) if here && !read_only => {
                 learner.return_local(returning, local, out);
             }
@@ -180,7 +180,7 @@ impl Peer {
         }
     }
 
-    /// Any later frame of a client, as it comes.
+    /// Handles a frame that has just arrived from a connected client.
     pub(super) fn client_frame(
         &mut self,
         conn: ConnId,
@@ -192,7 +192,7 @@ impl Peer {
         self.take_frame(conn, frame, now, out)
     }
 
-    /// The same, whether it has just come or was held.
+    /// Queues, defers or executes a client frame, whether newly arrived or released from a queue.
     pub(super) fn take_frame(
         &mut self,
         conn: ConnId,
@@ -205,14 +205,14 @@ impl Peer {
         };
         if self.local.clients.is_suspended(conn) {
             if self.local.role_change.is_some() {
-                // There is a leader still, who counts the session's time.
+                // During a role change the leader is still up and expiring sessions, so keep this one alive.
                 self.touch(session, timeout_ms, now);
             }
             self.hold_frame(conn, frame, out);
             return Ok(());
         }
         if !self.touch(session, timeout_ms, now) {
-            // The session is ending, and its connection with it: there is no answer.
+            // The session is closing and will take its connection with it, so send no reply.
             return Ok(());
         }
         let Some(frame) = self.local.clients.hold(conn, frame, out) else {
@@ -225,7 +225,7 @@ impl Peer {
         }
     }
 
-    /// Executes deferred requests, within the budget of one input.
+    /// Executes expensive requests that were deferred, until the work budget of one input is spent.
     pub(super) fn run_deferred(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         let mut spent = 0;
         while spent < INPUT_BUDGET
@@ -242,7 +242,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Executes a frame whose turn has come. `cost` is 0 unless it was deferred.
+    /// Executes a client frame that no longer has to wait. `cost` is 0 unless the frame was deferred.
     fn execute(
         &mut self,
         (conn, session): (ConnId, SessionId),
@@ -277,7 +277,8 @@ impl Peer {
         self.submit(submission, now, out)
     }
 
-    /// A sign of life; false when the session is gone or closing, as far as this server knows.
+    /// Extends a session's expiry. Returns false if this server knows that the session is gone or closing, or has no
+    /// leader.
     pub(super) fn touch(&mut self, session: SessionId, timeout_ms: i32, now: Now) -> bool {
         let local = &mut self.local.local_sessions;
         if local.touch(session, timeout_ms, now.mono) {
@@ -293,8 +294,8 @@ impl Peer {
         }
     }
 
-    /// The error for a frame that goes no further: a write without a quorum, or anything but a write
-    /// of a session that moved away from the leader. Moved writes fail as transactions.
+    /// Returns the error for a frame that must be refused: a write or sync in read-only mode or, on the leader, a
+    /// non-write of a session that has moved to another server. Writes of a moved session fail as transactions instead.
     fn refusal(&mut self, session: SessionId, frame: &ClientFrame) -> Option<(Xid, ErrorCode)> {
         let (xid, op) = match frame {
             ClientFrame::Request { xid, request, .. } => (*xid, request.op()),
@@ -320,9 +321,8 @@ impl Peer {
         moved.then_some((xid, ErrorCode::SessionMoved))
     }
 
-    /// Makes a local session known to all before its first ephemeral. Where that is switched off,
-    /// gives the error that the client gets in place of the leader's, to whom the session is one
-    /// that expired.
+    /// Upgrades a local session to a global one before it creates its first ephemeral node. If upgrading is disabled,
+    /// returns the error code for the client, to replace that of the leader, which sees the session as expired.
     fn upgrade_if_due(
         &mut self,
         conn: ConnId,
@@ -340,11 +340,12 @@ impl Peer {
             if let Some((session, negotiated_ms)) = self.local.clients.session_of(conn)
                 && let Some(first_ms) = self.local.local_sessions.remove(session)
             {
-                // A lease cannot cover a longer timeout than the session is created with.
+                // Use the longer timeout: a connection's lease must not outlast the timeout with which the session is
+                // created.
                 let timeout_ms = first_ms.max(negotiated_ms);
                 self.local.clients.begin_lease(conn);
                 self.create_session(session, timeout_ms, now, out)?;
-                // From here on the leader's clock counts: this request is its first sign of life.
+                // The leader tracks the session's expiry from now on; this request is its first touch.
                 self.touch(session, timeout_ms, now);
             }
             return Ok(None);
@@ -353,7 +354,7 @@ impl Peer {
         Ok(alone.then_some(ErrorCode::EphemeralOnLocalSession))
     }
 
-    /// The end of a local session, as its client wishes: no transaction.
+    /// Closes a local session at its client's request, without a transaction.
     fn close_local(
         &mut self,
         conn: ConnId,
@@ -370,7 +371,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Ends the local sessions whose time is over.
+    /// Removes the local sessions that have timed out, and closes their connections.
     pub(super) fn expire_local_sessions(&mut self, now: Now, out: &mut Outputs) {
         for session in self.local.local_sessions.take_expired(now.mono) {
             out.push(Output::Event(PeerEvent::LocalSessionExpired { session }));
@@ -406,13 +407,13 @@ fn is_close(frame: &ClientFrame) -> bool {
     )
 }
 
-/// What `ReadOnlyRequestProcessor` refuses whatever the session.
+/// Whether Apache's `ReadOnlyRequestProcessor` refuses this operation for every session.
 fn needs_quorum(op: OpCode) -> bool {
     op.is_write() || op == OpCode::Sync
 }
 
-/// Whether a request asks for an ephemeral in a way that upgrades its session: containers and nodes
-/// with a time to live do not, whatever their flags.
+/// Whether a request creates an ephemeral node and so upgrades a local session. createContainer and createTTL never do,
+/// whatever their flags.
 fn makes_ephemeral(request: &Request) -> bool {
     let ephemeral = |create: &CreateRequest, op: CreateOp| {
         matches!(op, CreateOp::Create | CreateOp::Create2) && matches!(create.flags, 1 | 3)

@@ -1,4 +1,4 @@
-//! A member in an election: when it begins to look, what it makes of votes, and the role that follows.
+//! Connects the election to the other roles: starts an election, routes notifications, and begins the resulting role.
 
 use zk_wire::election::{Notification, ServerState};
 use zk_wire::membership::{Membership, Role as MemberRole};
@@ -16,14 +16,15 @@ use super::role::Role;
 use crate::local::Local;
 use crate::local::ballot::{Next, StandingBack};
 
-/// How long the others may vote without a server that has failed to lead, ms, before any backoff.
+/// Base time in ms for which a server that failed to lead abstains from voting. Backoff increases it.
 const STAND_BACK_MS: u64 = 500;
 
-/// The longest such time, ms. It delays an election that needs this server's vote.
+/// Maximum time in ms for which a server abstains. Kept short, because it delays an election that needs its vote.
 const STAND_BACK_MAX_MS: u64 = 1_000;
 
 impl Peer {
-    /// Looks for a leader as soon as everything that was logged is durable.
+    /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
+    /// transfer or reconfiguration chose.
     pub(super) fn look_when_drained(&mut self, now: Now, out: &mut Outputs) {
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || self.local.fenced {
             return;
@@ -41,7 +42,7 @@ impl Peer {
             None => None,
         };
         if let Some(leader) = self.local.ballot.designated.take() {
-            // The vote is the one that the reconfiguration made.
+            // Reuse the vote that `activate_config` recorded for the reconfiguration's leader.
             self.local.ballot.cause = ElectionCause::Reconfig;
             let outcome = Outcome {
                 vote: self.local.ballot.vote,
@@ -70,7 +71,7 @@ impl Peer {
         );
         looking.has_lost(local.ballot.lost_leader.take());
         looking.restored = local.restored.map(|state| state.epoch);
-        // Who joins may have a vote already in a config that it has not heard of.
+        // A joining server may already be a voter in a config that it has not received yet.
         let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
             || local.cfg.joining == Some(MemberRole::Participant);
         if !local.has_vote() && may_be_asked || stands_back {
@@ -88,7 +89,7 @@ impl Peer {
         }
     }
 
-    /// When this server votes again, if it stands back and the others have begun to vote.
+    /// The time at which this server's abstention ends; `None` if it is not abstaining or the timer has not started.
     pub(super) fn stands_back_until(&self) -> Option<Mono> {
         match (&self.role, self.local.ballot.standing_back) {
             (Role::Looking(_), Some(StandingBack::Until(at))) => Some(at),
@@ -96,7 +97,7 @@ impl Peer {
         }
     }
 
-    /// Begins a new round with this server's vote, if the others have not elected a leader without it.
+    /// Ends an expired abstention by starting a new election round, in which this server votes.
     pub(super) fn vote_again_if_due(&mut self, now: Now, out: &mut Outputs) {
         if self.stands_back_until().is_some_and(|at| at <= now.mono) {
             self.local.ballot.standing_back = None;
@@ -105,7 +106,7 @@ impl Peer {
         }
     }
 
-    /// Tells now and then that nobody is elected.
+    /// Periodically reports an election that has not produced a leader yet.
     pub(super) fn report_election(&mut self, now: Now, out: &mut Outputs) {
         if let Role::Looking(looking) = &mut self.role
             && looking.report_is_due()
@@ -123,7 +124,7 @@ impl Peer {
         let (Some(outcome), Role::Looking(looking)) = (outcome, &self.role) else {
             return;
         };
-        // Others may still follow the server that this one was before it lost its history.
+        // Other servers may still name this one as leader from before it lost its history, but it must not lead.
         let leads = outcome.leader == self.local.cfg.sid;
         let may_lead = self.local.has_vote() || self.local.cfg.bugs.lost_history_leads();
         if leads && !may_lead {
@@ -137,8 +138,8 @@ impl Peer {
         self.begin_role(outcome, took, patience_ms, now, out);
     }
 
-    /// Goes on under the leader that the last one named, without an election: in the round after
-    /// the last, so that its vote is comparable. It has less time than one that was elected.
+    /// Begins the role under `leader` after a leadership transfer, without an election. The round advances by one, so
+    /// that the vote stays comparable. The timeout is `syncLimit`, instead of `initLimit` as after an election.
     fn follow_designated(&mut self, leader: Sid, now: Now, out: &mut Outputs) {
         let local = &self.local;
         let vote = Vote {
@@ -159,8 +160,7 @@ impl Peer {
         }
     }
 
-    /// Leads, follows or observes: on the word of an election, of the last leader, or of a
-    /// reconfiguration.
+    /// Starts leading, following or observing, as decided by an election, a leadership transfer or a reconfiguration.
     fn begin_role(
         &mut self,
         outcome: Outcome,
@@ -180,7 +180,8 @@ impl Peer {
         local.role_no += 1;
         local.ballot.standing_back = None;
         local.ballot.vote = outcome.vote;
-        // A designation is valid only with the vote that was set together with it.
+        // The leader that a reconfiguration chose is valid only with the vote recorded with it, which was just
+        // replaced.
         local.ballot.designated = None;
         local.ballot.round = outcome.round;
         let leader = Some(outcome.leader);
@@ -196,7 +197,8 @@ impl Peer {
         }
     }
 
-    /// A message on the election port: for the election, or for someone who looks.
+    /// Handles an election notification: feeds it to this server's election, or tells a looking sender the current
+    /// vote.
     pub(super) fn notification(
         &mut self,
         from: Sid,
@@ -206,7 +208,8 @@ impl Peer {
     ) {
         self.local.ballot.heard.insert(from, now.mono);
         let is_looking = n.state == ServerState::Looking;
-        // The end of its quorum connection may not arrive.
+        // The elected leader is looking again. End the role now, because its quorum connection may never be seen to
+        // close.
         if let Role::Learner(learner) = &self.role
             && (learner.leader, learner.phase()) == (from, Phase::Discovery)
             && is_looking
@@ -241,7 +244,7 @@ impl Peer {
                 }
                 return;
             }
-            // Answered only when it asks: two servers that answer each other's answers never end.
+            // Answer a non-voter only if it is looking, or two servers could answer each other's answers forever.
             _ if !local.ensemble.is_voter(from) && !is_looking => return,
             Role::Looking(looking) => {
                 if !local.ensemble.is_voter(from) {
@@ -266,8 +269,8 @@ impl Peer {
         self.elected(outcome, now, out);
     }
 
-    /// A looking server takes over a newer config that is in force elsewhere. True when it changes
-    /// who is asked: the election begins anew, without this message.
+    /// Lets a looking server adopt a newer committed config from a notification. Returns true if the members changed:
+    /// the election then restarts and the notification is dropped.
     fn adopt(&mut self, n: &Notification, now: Now, out: &mut Outputs) -> bool {
         let Role::Looking(looking) = &mut self.role else {
             return false;

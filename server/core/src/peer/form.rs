@@ -1,7 +1,7 @@
-//! Bootstraps a server with an empty directory, so that a new ensemble can begin although its servers give no
-//! vote to an empty directory by themselves.
+//! Bootstraps a server with an empty data directory. Such a server normally has no vote, because it may have lost data,
+//! so a new ensemble could not elect its first leader without this step.
 //!
-//! Apache knows the same word as a file `initialize` that is put beside the data before the start
+//! Apache's equivalent is a file `initialize` that is placed in the data directory before startup
 //! (`QuorumPeer.loadDataBase`, `FileTxnSnapLog.restore`).
 
 use zk_wire::{Epoch, Zxid};
@@ -13,7 +13,7 @@ use crate::io::{DiskOp, DiskSeq, Output, Outputs};
 use crate::status::PeerEvent;
 
 impl Peer {
-    /// Asks for the word to be written down; answered at once where nothing is to be written.
+    /// Handles a bootstrap request by writing the `initialize` marker. Replies at once if it is unnecessary or refused.
     pub(super) fn form(&mut self, out: &mut Outputs) {
         if self.local.worth.history_state == HistoryState::Whole {
             out.push(Output::Event(PeerEvent::Formed));
@@ -32,7 +32,7 @@ impl Peer {
         }
     }
 
-    /// Why a restored state cannot become the data of this server; `None`: it can, for there is none.
+    /// Returns the reason why a backup cannot be restored on this server; `None` if the server is empty and eligible.
     #[must_use]
     pub fn why_not_restored(&self) -> Option<String> {
         match self.local.worth.history_state {
@@ -41,7 +41,7 @@ impl Peer {
         }
     }
 
-    /// Why this server cannot be bootstrapped; what a leader brings is always better.
+    /// Returns the reason why this server cannot be bootstrapped, if any. Data from a leader always takes precedence.
     fn cannot_form(&self) -> Option<String> {
         let local = &self.local;
         if local.worth.history_state == HistoryState::Damaged {
@@ -75,14 +75,15 @@ impl Peer {
         }
     }
 
-    /// Once the word is on disk, the election begins anew with this server's vote.
+    /// Completes a bootstrap once the `initialize` marker is durable, and restarts the election with this server
+    /// voting.
     pub(super) fn form_when_durable(&mut self, through: DiskSeq, out: &mut Outputs) {
         if self.local.forming.is_none_or(|seq| seq > through) {
             return;
         }
         self.local.forming = None;
         let refusal = match self.local.worth.history_state {
-            // A leader was faster.
+            // A leader synchronized this server while the marker was being written.
             HistoryState::Whole => None,
             HistoryState::Lost | HistoryState::Damaged => self.cannot_form(),
         };

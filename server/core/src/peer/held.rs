@@ -1,5 +1,5 @@
-//! Clients between two leaders: their connections are suspended when a role ends, and go on when
-//! the next leader is established (`request/clients/hold.rs` says what is kept of each).
+//! Suspends client connections when a role ends, and resumes them when the next leader is established. The state of
+//! each suspended connection is kept in `request::clients`.
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Outputs};
@@ -8,7 +8,7 @@ use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Peer {
-    /// The role is over. Sessions that only this server knows end with it, as in Apache.
+    /// Suspends the client connections at the end of a role. Local sessions end instead, as in Apache ZooKeeper.
     pub(super) fn suspend_clients(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         local.resuming.due = false;
@@ -22,7 +22,7 @@ impl Peer {
         local.forget_local_sessions();
     }
 
-    /// A frame of a suspended connection.
+    /// Queues a frame that arrived on a suspended connection.
     pub(super) fn hold_frame(&mut self, conn: ConnId, frame: ClientFrame, out: &mut Outputs) {
         let local = &mut self.local;
         let early = local.cfg.bugs.held_reads_too_early();
@@ -35,7 +35,7 @@ impl Peer {
         local.clients.keep(&local.db, conn, frame, out);
     }
 
-    /// A leader is established: suspended connections go on with it.
+    /// Resumes the suspended connections if a leader was established during this input.
     pub(super) fn resume_clients(&mut self, now: Now, out: &mut Outputs) {
         if !std::mem::take(&mut self.local.resuming.due) {
             return;
@@ -70,7 +70,8 @@ impl Peer {
         }
     }
 
-    /// What waited for its session to be settled: requests that are asked again, then frames.
+    /// Handles the requests that have stopped waiting: for each connection first the resubmitted ones, then the queued
+    /// frames.
     pub(super) fn handle_released(&mut self, now: Now, out: &mut Outputs) {
         while let Some(mut released) = self.local.resuming.released.pop() {
             if let Err(RoleOver(why)) = self.handle_requests(&mut released, now, out) {

@@ -6,13 +6,13 @@ use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 
 impl Peer {
-    /// When the next batch of renewals is due. Without a leader, renewals wait.
+    /// The time at which the next batch of session lease renewals is due. Without a leader, renewals wait.
     pub(super) fn renewal_deadline(&self) -> Option<Mono> {
         let local = &self.local;
         local.clients.renewal_deadline().filter(|_| local.serving)
     }
 
-    /// Sends the next batch if it is due.
+    /// Sends the next batch of session lease renewals to the leader, if it is due.
     pub(super) fn renew_leases(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         if !local.serving {

@@ -1,13 +1,14 @@
-//! Read-only mode (`ReadOnlyZooKeeperServer`): a member that has looked for a leader for a while lets
-//! clients that ask for it read its last state, which may end in transactions that never were. It ends with the
-//! election.
+//! Read-only mode (Apache's `ReadOnlyZooKeeperServer`). A server that has been looking for a leader for a while serves
+//! reads to clients that accept this mode. Its state may include transactions that were never committed. The mode ends
+//! with the election.
 //!
-//! Nobody can tell here whether the others go on without this server and have ended a session meanwhile. So a
-//! session with ephemeral nodes is not renewed: its client might take a lock for its own that another has by now.
-//! A session without them has nothing to lose, and its client comes back with it to read. New sessions are known
-//! to this server alone, whatever `localSessionsEnabled` says, and end with read-only mode.
+//! The server cannot know whether a quorum continues without it and has expired a session. It therefore refuses
+//! sessions with ephemeral nodes, whose clients might believe that they still hold a lock. A session without ephemeral
+//! nodes may reconnect and read. New sessions are local, regardless of `localSessionsEnabled`, and end with read-only
+//! mode.
 //!
-//! Connections that are held wait on, but for those of clients that are content to read and may.
+//! Suspended connections stay suspended, except those that could use read-only mode: they are closed so that their
+//! clients reconnect.
 
 use zk_wire::SessionId;
 
@@ -17,17 +18,17 @@ use crate::local::Local;
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 
-/// Shortest time to look for a leader before reads are served, ms; a longer tick counts instead.
+/// Minimum time in ms without a leader before read-only mode begins. If `tickTime` is longer, it applies instead.
 const PATIENCE_MIN_MS: u64 = 2000;
 
 impl Peer {
-    /// When read-only mode begins, if it is to.
+    /// The time at which read-only mode will begin; `None` if it is disabled, already active or not applicable.
     pub(super) fn read_only_at(&self) -> Option<Mono> {
         let Role::Looking(looking) = &self.role else {
             return None;
         };
         let cfg = &self.local.cfg;
-        // What may be nobody else's state is not shown to anybody.
+        // A server whose history is lost or damaged must not serve reads, because its state may be unlike any other's.
         let wanted = cfg.sessions.read_only_mode
             && self.local.has_vote()
             && !self.local.clients.is_read_only();
@@ -45,12 +46,12 @@ impl Peer {
 }
 
 impl Local {
-    /// Whether the client of this session may read without a quorum: no lock can depend on it.
+    /// Whether the session may read without a quorum: it has no ephemeral nodes, so no lock can depend on it.
     pub(super) fn may_read_alone(&self, session: SessionId) -> bool {
         self.db.ephemerals_of(session).next().is_none()
     }
 
-    /// Ends read-only mode, and with it the sessions that began in it.
+    /// Ends read-only mode, and the sessions that were created in it.
     pub(super) fn stop_read_only(&mut self, out: &mut Outputs) {
         if !self.clients.is_read_only() {
             return;

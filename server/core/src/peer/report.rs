@@ -1,4 +1,4 @@
-//! What a member reports about itself.
+//! Read-only accessors through which the shell inspects a `Peer`.
 
 use zk_wire::{SessionId, Zxid};
 
@@ -13,7 +13,7 @@ use super::Peer;
 use super::role::Role;
 
 impl Peer {
-    /// What the member tells about itself.
+    /// Returns a snapshot of this server's status.
     #[must_use]
     pub fn status(&self) -> Status {
         let local = &self.local;
@@ -38,7 +38,7 @@ impl Peer {
             leader,
             epoch: local.epochs.current,
             zxid_logged: local.last_logged,
-            // What is committed is applied at once, by leaders and learners alike.
+            // Leaders and learners both apply a transaction as soon as it is committed.
             zxid_committed: applied,
             zxid_applied: applied,
             digest: local.db.digest(),
@@ -76,13 +76,13 @@ impl Peer {
         }
     }
 
-    /// The last disk operation that was given out.
+    /// Sequence number of the last disk operation that the core issued.
     #[must_use]
     pub fn disk_issued(&self) -> DiskSeq {
         self.local.disk.issued()
     }
 
-    /// The last disk operation that is durable.
+    /// Sequence number of the last disk operation that is durable.
     #[must_use]
     pub fn disk_durable(&self) -> DiskSeq {
         self.local.disk.durable()
@@ -114,7 +114,7 @@ impl Peer {
         self.local.worth.digests.iter().copied()
     }
 
-    /// The state, for tests and tools that compare members.
+    /// The server's database, for tests and tools that compare members.
     #[must_use]
     pub fn database(&self) -> &crate::db::Database {
         &self.local.db

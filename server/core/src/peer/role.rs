@@ -1,4 +1,4 @@
-//! The role of a member: exactly one at a time.
+//! The role of a server. It has exactly one at a time.
 
 use crate::election::Looking;
 use crate::io::LinkId;
@@ -7,7 +7,7 @@ use crate::zab::learner::Learner;
 
 #[derive(Debug)]
 pub(super) enum Role {
-    /// The disk finishes; then this server looks, or takes the role that a reconfiguration gave it.
+    /// Between roles: waits until all disk operations are durable, then starts an election or joins a chosen leader.
     Draining,
     Looking(Box<Looking>),
     Leading(Box<Leading>),
@@ -23,7 +23,7 @@ impl Role {
         }
     }
 
-    /// The learner role, if it is the one of this connection.
+    /// Returns the learner role if `link` is its connection to the leader.
     pub(super) fn learner_on(&mut self, link: LinkId) -> Option<&mut Learner> {
         if let Self::Learner(learner) = self {
             Some(learner)

@@ -1,16 +1,17 @@
-//! A config gave this server another role under the same leader: it turns to it when the writes of
-//! its clients that are under way have their answers.
+//! Switches a server between follower and observer after a reconfiguration that keeps the leader. The switch waits
+//! until the in-flight writes of the server's clients have been answered.
 //!
-//! The leader may still have to do what it was asked over the old connection after the new one was
-//! synchronized: what came of such a write could not be answered, and its client would lose its
-//! connection for a change of the members that it need not notice.
+//! Otherwise the leader could execute a write from the old quorum connection after the new one was synchronized. The
+//! server could not answer that write, and its client would be disconnected by a reconfiguration that it need not
+//! notice.
 
 use super::{Peer, Role};
 use crate::io::Outputs;
 use crate::time::Now;
 
 impl Peer {
-    /// Holds what clients ask from here on, and ends the old role when nothing is under way.
+    /// Advances a pending role change: suspends the clients, and ends the old role once no write is in flight or the
+    /// deadline has passed.
     pub(super) fn turn(&mut self, now: Now, out: &mut Outputs) {
         let Some(mut role_change) = self.local.role_change else {
             return;

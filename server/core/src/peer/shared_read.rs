@@ -1,7 +1,7 @@
-//! Reads that change nothing, so that many threads can answer them at once.
+//! The fast path for reads that change no state, which many threads can answer at once under a shared lock.
 //!
-//! Most reads set no watch, wait for no earlier request, and come from a session that is known to be alive. The
-//! answer to such a read is the one that [`Peer::handle`] would give.
+//! Most reads set no watch, wait for no earlier request, and come from a session that is known to be alive. Such a read
+//! gets the same reply as it would from [`Peer::handle`].
 
 use bytes::Bytes;
 
@@ -9,19 +9,19 @@ use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId};
 use crate::time::Mono;
 
-/// The answer to a shared read.
+/// The result of [`Peer::read_shared`].
 #[derive(Debug)]
 pub struct SharedRead<'a> {
-    /// The reply. It must be queued for its connection before the next [`Peer::handle`], and behind all outputs of
-    /// the last one: a notification leaves before any reply that could reveal its change.
+    /// The encoded reply. It must be queued on its connection after all outputs of the last [`Peer::handle`] and before
+    /// the next call, so that a watch notification precedes any reply that could reveal its change.
     pub reply: Bytes,
-    /// The namespace and the bytes of [`crate::PeerEvent::Read`].
+    /// The namespace and byte count for the read metrics, as in [`crate::PeerEvent::Read`].
     pub traffic: Option<(&'a str, u64)>,
 }
 
 impl Peer {
-    /// Answers a frame, if that changes nothing; `None`: it has to go through [`Peer::handle`]. All earlier frames of
-    /// the connection must have been handled.
+    /// Answers a frame if that changes no state; returns `None` if it must go through [`Peer::handle`]. All earlier
+    /// frames of the connection must have been handled.
     #[must_use]
     pub fn read_shared<'a>(
         &self,

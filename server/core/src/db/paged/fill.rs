@@ -1,5 +1,7 @@
-//! A map from many entries at once, in whichever order they come: what is in order already goes from one page
-//! to the next without a search, and the rest is sorted piece by piece, and merged.
+//! Bulk loading of a `PagedMap` from entries in any order.
+//!
+//! Entries that arrive sorted are packed into leaves without any search. Unsorted entries go through a merge sort: they
+//! are sorted in chunks, and the resulting runs are merged at the end. The inner pages are then built bottom-up.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -12,26 +14,26 @@ use bytes::Bytes;
 use super::page::{self, Entry, Page};
 use super::{FAN_OUT, Inner, PagedMap, Part, Tree};
 
-/// Entries in order go into pages when they have so many bytes: while the processor still has them at hand.
+/// Bytes of sorted entries that are buffered before they are packed into pages; small enough to stay in the CPU cache.
 const IN_ORDER_MAX: usize = 128 << 10;
 
-/// Others wait for more, so that there is less to merge.
+/// Bytes of unsorted entries that are buffered before they are sorted; large, so that there are few runs to merge.
 const OUT_OF_ORDER_MAX: usize = 16 << 20;
 
-/// A map under construction.
+/// Builds a `PagedMap` from entries in any order.
 #[derive(Debug, Default)]
 pub(crate) struct Filling {
     waiting: Waiting,
-    /// Pages whose entries are all in order.
+    /// The sorted runs. Each is a sequence of leaves with ascending keys.
     runs: Vec<Vec<Page>>,
     len: u64,
     twice: Option<Twice>,
 }
 
-/// Entries that are in no page yet.
+/// Buffered entries that have not been packed into pages yet.
 #[derive(Debug, Default)]
 struct Waiting {
-    /// Keys, each with its value behind it.
+    /// The entries back to back, each as its key followed by its value.
     bytes: Vec<u8>,
     places: Vec<Place>,
     attached: Vec<Bytes>,
@@ -43,21 +45,21 @@ struct Place {
     start: u32,
     value_at: u32,
     end: u32,
-    /// Its number in `attached`.
+    /// Index of the entry's attachment in `EntryBuffer::attached`.
     attached: Option<u32>,
 }
 
-/// A key that came twice.
+/// The error for a key that was pushed more than once.
 #[derive(Debug)]
 pub(crate) struct Twice(pub(crate) Vec<u8>);
 
 impl Filling {
-    /// Number of entries so far.
+    /// Number of entries pushed so far.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// Adds an entry: `value` writes its value, and gives what is to be attached.
+    /// Adds an entry. The `value` closure appends the value to the buffer and returns the attachment, if any.
     pub(crate) fn push(&mut self, key: &[u8], value: impl FnOnce(&mut Vec<u8>) -> Option<Bytes>) {
         self.len += 1;
         let waiting = &mut self.waiting;
@@ -71,7 +73,7 @@ impl Filling {
         }
     }
 
-    /// Puts what waits into pages.
+    /// Sorts the buffered entries and packs them into leaves, which extend the last run or start a new one.
     fn pack(&mut self) {
         let waiting = &mut self.waiting;
         let twice = waiting.sort();
@@ -80,7 +82,7 @@ impl Filling {
             return;
         };
         let last = self.runs.last().and_then(|run| run.last()?.last());
-        // The same key again begins a run, too: it is found when they are merged.
+        // An equal key also starts a new run, so that the merge detects the duplicate.
         if last.is_none_or(|last| last.key() >= first.key()) {
             self.runs.push(Vec::new());
         }
@@ -95,10 +97,10 @@ impl Filling {
         waiting.clear();
     }
 
-    /// The map.
+    /// Merges the runs and builds the map.
     ///
     /// # Errors
-    /// A key that came twice.
+    /// Fails if a key was pushed more than once.
     pub(crate) fn finish(mut self) -> Result<PagedMap, Twice> {
         self.pack();
         if self.runs.len() > 1 && self.twice.is_none() {
@@ -128,7 +130,7 @@ impl Filling {
     }
 }
 
-/// Puts inner pages above parts that come with the bounds before them, until there is one.
+/// Builds the inner pages bottom-up and returns the root. Each leaf comes with the separator key that precedes it.
 fn raise(mut parts: Vec<(Vec<u8>, Part)>) -> Arc<Tree> {
     while parts.len() > 1 {
         let mut above = Vec::new();
@@ -187,7 +189,7 @@ impl Waiting {
         )
     }
 
-    /// Puts the entries in order; gives a key that two of them have.
+    /// Sorts the buffered entries by key. Returns a duplicate key if there is one.
     fn sort(&mut self) -> Option<Twice> {
         if !self.out_of_order {
             return None;
@@ -202,7 +204,7 @@ impl Waiting {
         twice
     }
 
-    /// The entries from `from` on that have room in one page: at least one.
+    /// Returns the range of entries, starting at `from`, that fit into one page; at least one entry.
     fn page_from(&self, from: usize) -> Range<usize> {
         let entries = self.places.iter().skip(from).map(|place| self.entry(place));
         from..from + page::fitting(entries)
@@ -221,12 +223,12 @@ impl Waiting {
     }
 }
 
-/// A run that is merged: each page goes as soon as it is used up.
+/// A cursor over one sorted run during the merge. Each page is freed as soon as it has been consumed.
 struct Source {
     pages: std::vec::IntoIter<Page>,
     page: Page,
     at: usize,
-    /// The key of the entry there.
+    /// The full key of the current entry.
     key: Vec<u8>,
 }
 
@@ -241,7 +243,7 @@ impl Source {
         source.find().then_some(source)
     }
 
-    /// Goes to the entry at `at`, or to the first of the next page; false at the end.
+    /// Loads the key of the entry at `at`, moving to the next page if needed. Returns false at the end of the run.
     fn find(&mut self) -> bool {
         loop {
             if let Some(entry) = self.page.entry(self.at) {
@@ -256,7 +258,7 @@ impl Source {
     }
 }
 
-/// The one with the lowest key is the greatest, which a heap gives first.
+/// Reverses the key order, so that `BinaryHeap` yields the cursor with the lowest key first.
 impl Ord for Source {
     fn cmp(&self, other: &Self) -> Ordering {
         other.key.cmp(&self.key)
@@ -277,7 +279,7 @@ impl PartialEq for Source {
 
 impl Eq for Source {}
 
-/// One run of several.
+/// Merges sorted runs into a single run (a k-way merge with a heap).
 fn merge(runs: Vec<Vec<Page>>) -> Filling {
     let mut sources: BinaryHeap<Source> = runs.into_iter().filter_map(Source::new).collect();
     let mut all = Filling::default();
@@ -294,7 +296,7 @@ fn merge(runs: Vec<Vec<Page>>) -> Filling {
         }
     }
     all.pack();
-    // What is merged makes one run, unless a key came twice.
+    // The merge produces a second run only if there is a duplicate key.
     let second = all.runs.get(1).and_then(|run| run.first()?.entry(0));
     all.twice = all.twice.or_else(|| second.map(|entry| Twice(entry.key())));
     all

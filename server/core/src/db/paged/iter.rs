@@ -1,11 +1,11 @@
-//! The entries of a map, one after the other.
+//! In-order iteration over a `PagedMap`.
 
 use super::{Entry, Inner, Page, Tree};
 
-/// The entries from a key on, in the order of their keys.
+/// Iterates over the entries of a `PagedMap` in key order, from a start key.
 #[derive(Clone)]
 pub(crate) struct Iter<'a> {
-    /// The inner pages above, each with the part that is next.
+    /// The inner pages from the root to the current leaf, each with the index of its next child to visit.
     above: Vec<(&'a Inner, usize)>,
     page: &'a Page,
     at: usize,

@@ -1,10 +1,13 @@
-//! One page: entries in the order of their keys, in one piece of memory.
+//! A slotted page of the B+ tree: entries in key order in one contiguous buffer, with their common key prefix stored
+//! once.
 //!
 //! ```text
-//! entry:  varint 2 * length of the rest of the key, + 1 if something is attached
-//!         rest of the key, behind what all keys of the page begin with
-//!         value
+//! entry:  varint  2 * length of the key suffix, + 1 if the entry has an attachment
+//!         bytes   key suffix: the key without the page's prefix
+//!         bytes   value
 //! ```
+//!
+//! An attachment is a reference-counted buffer outside of the page, so copying the page does not copy its bytes.
 #![expect(
     clippy::indexing_slicing,
     reason = "places come from `slots`, which nothing outside of this file can change"
@@ -16,55 +19,54 @@ use bytes::Bytes;
 
 use super::super::varint;
 
-/// A page with more bytes is split before something is added to it.
+/// A page is split when an insertion takes its entries beyond this many bytes.
 const FULL: usize = 4096;
 
-/// An entry may grow in its place up to here, so that pages that were filled one behind the other are not all
-/// split by the first change of each entry.
+/// A page is split when an update takes its entries beyond this many bytes. The slack keeps tightly packed pages from
+/// all splitting as soon as their values grow a little.
 const OVERFULL: usize = FULL + FULL / 4;
 
-/// After so many entries that came one right behind the other, the next ones are taken to follow there.
+/// After this many insertions at consecutive positions, a page assumes that sequential insertion will continue.
 const RUN: u32 = 8;
 
-/// The longest prefix that a page stores once. A key without it makes the page store it in each entry, so this bounds
-/// the work of one insertion.
+/// Maximum length of a page's common prefix. Inserting a key that lacks the prefix copies the prefix into every entry,
+/// so this limits the work of one insertion.
 const SHARED_MAX: usize = 512;
 
-/// Entries in the order of their keys.
+/// A B+ tree page: entries in key order, with a common key prefix.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Page {
-    /// What all keys begin with.
+    /// A prefix common to all keys of the page, which the entries omit.
     shared: Box<[u8]>,
     slots: Vec<Slot>,
     entries: Vec<u8>,
-    /// What is attached to entries, in their order.
+    /// The out-of-line buffers of those entries that have one, in entry order.
     attached: Vec<Bytes>,
-    /// Where an entry was added last, and how many came before it, each right behind the other.
+    /// Index of the last insertion. `run` counts the insertions at consecutive positions that led up to it.
     added_at: u32,
     run: u32,
 }
 
-/// Where an entry is, and enough of its key to find it mostly without a look at it.
+/// The offset of an entry, and enough of its key that a binary search rarely has to read the entry itself.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     start: u32,
-    /// The first bytes of the rest of the key, as a number that sorts like them.
+    /// The first four bytes of the key suffix, as a big-endian integer that sorts like them.
     head: u32,
 }
 
-/// An entry as it lies in its page.
+/// A key-value entry, borrowed from its page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry<'a> {
     shared: &'a [u8],
     rest: &'a [u8],
-    /// The value.
     pub(crate) value: &'a [u8],
-    /// What was attached to it.
+    /// The entry's out-of-line buffer, if it has one.
     pub(crate) attached: Option<&'a Bytes>,
 }
 
 impl<'a> Entry<'a> {
-    /// One that lies in no page.
+    /// Creates an entry that belongs to no page, so its key has no separate prefix.
     pub(super) fn new(key: &'a [u8], value: &'a [u8], attached: Option<&'a Bytes>) -> Self {
         Self {
             shared: &[],
@@ -74,32 +76,32 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The key of one that lies in no page.
+    /// Returns the key of an entry made by `Entry::new`. For an entry in a page, this is only the key's suffix.
     pub(super) fn loose_key(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The key.
+    /// Returns a copy of the full key.
     pub(super) fn key(&self) -> Vec<u8> {
         [self.shared, self.rest].concat()
     }
 
-    /// The length of the key.
+    /// Length of the full key, including the page's prefix.
     pub(crate) fn key_len(&self) -> usize {
         self.shared.len() + self.rest.len()
     }
 
-    /// Writes the key into `to`, in place of what is there.
+    /// Replaces the contents of `to` with the full key.
     pub(crate) fn key_into(&self, to: &mut Vec<u8>) {
         to.clear();
         to.extend_from_slice(self.shared);
         to.extend_from_slice(self.rest);
     }
 
-    /// The key without its first `from` bytes, as text.
+    /// Returns the key without its first `from` bytes, as a string.
     ///
     /// # Panics
-    /// When it is none.
+    /// Panics if those bytes are not UTF-8.
     pub(crate) fn text_from(&self, from: usize) -> String {
         let mut text = Vec::with_capacity(self.shared.len() + self.rest.len() - from);
         text.extend_from_slice(self.shared.get(from..).unwrap_or_default());
@@ -107,7 +109,7 @@ impl<'a> Entry<'a> {
         String::from_utf8(text).expect("a key that was made of text")
     }
 
-    /// Whether the key begins so.
+    /// Whether the key starts with `prefix`.
     pub(crate) fn begins_with(&self, prefix: &[u8]) -> bool {
         match prefix.strip_prefix(self.shared) {
             Some(rest) => self.rest.starts_with(rest),
@@ -117,17 +119,15 @@ impl<'a> Entry<'a> {
 }
 
 impl Page {
-    /// Number of entries.
     pub(super) fn len(&self) -> usize {
         self.slots.len()
     }
 
-    /// The last entry.
     pub(super) fn last(&self) -> Option<Entry<'_>> {
         self.entry(self.len().checked_sub(1)?)
     }
 
-    /// A page of entries that lie in none, and are in order.
+    /// Builds a page from sorted entries that were made by `Entry::new`.
     pub(super) fn of<'a>(
         entries: impl DoubleEndedIterator<Item = Entry<'a>> + ExactSizeIterator + Clone,
     ) -> Self {
@@ -146,7 +146,7 @@ impl Page {
         page
     }
 
-    /// Bytes of the entries.
+    /// Size of the encoded entries in bytes.
     #[cfg(test)]
     pub(super) fn size(&self) -> usize {
         self.entries.len()
@@ -158,19 +158,19 @@ impl Page {
         self.shared.len() + self.entries.capacity() + self.slots.capacity() * size_of::<Slot>()
     }
 
-    /// Whether so little is left that it should join a neighbour, if that has room.
+    /// Whether the page is less than a quarter full, and so should be merged with a neighbor that has room.
     pub(super) fn is_sparse(&self) -> bool {
         self.entries.len() < FULL / 4
     }
 
-    /// Whether the entries of both have room in one page.
+    /// Whether both pages, merged, would fill less than three quarters of a page.
     pub(super) fn has_room_for(&self, other: &Self) -> bool {
         let shared = common(&self.shared, &other.shared);
         let joined = |page: &Self| page.entries.len() + page.len() * (page.shared.len() - shared);
         joined(self) + joined(other) < FULL * 3 / 4
     }
 
-    /// Where a key is, or where it would be.
+    /// Binary search: returns `Ok` with the index of `key`, or `Err` with the index at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let Some(rest) = key.strip_prefix(&*self.shared) else {
             return Err(if *key < *self.shared { 0 } else { self.len() });
@@ -182,7 +182,8 @@ impl Page {
         })
     }
 
-    /// The rest of the key, whether something is attached, and where the value begins.
+    /// Parses the entry at byte offset `start`: its key suffix, whether it has an attachment, and the offset of its
+    /// value.
     fn parts(&self, start: usize) -> (&[u8], bool, usize) {
         let mut from = &self.entries[start..];
         let before = from.len();
@@ -192,7 +193,7 @@ impl Page {
         (&from[..len], head & 1 == 1, key_at + len)
     }
 
-    /// An entry.
+    /// Returns the entry with index `at`.
     pub(super) fn entry(&self, at: usize) -> Option<Entry<'_>> {
         let start = self.slots.get(at)?.start as usize;
         let (rest, has_attached, value_at) = self.parts(start);
@@ -206,19 +207,19 @@ impl Page {
         })
     }
 
-    /// Where an entry begins, or all end.
+    /// Byte offset of entry `at`, or the end of the buffer if `at` is past the last entry.
     fn start(&self, at: usize) -> usize {
         self.slots
             .get(at)
             .map_or(self.entries.len(), |slot| slot.start as usize)
     }
 
-    /// Where an entry ends.
+    /// Byte offset of the end of entry `at`.
     fn end(&self, at: usize) -> usize {
         self.start(at + 1)
     }
 
-    /// How many entries before this one have something attached.
+    /// Number of entries before index `at` that have an attachment.
     fn attached_before(&self, at: usize) -> usize {
         if self.attached.is_empty() {
             return 0;
@@ -227,7 +228,7 @@ impl Page {
         self.slots[..at].iter().filter(has_attached).count()
     }
 
-    /// Adds an entry at the place that [`Page::search`] gave.
+    /// Inserts an entry at the index that [`Page::search`] returned for its key.
     pub(super) fn insert(&mut self, at: usize, key: &[u8], value: &[u8], attached: Option<Bytes>) {
         if self.slots.is_empty() {
             self.shared = key[..key.len().min(SHARED_MAX)].into();
@@ -273,7 +274,7 @@ impl Page {
         self.added_at = at;
     }
 
-    /// Puts `head` in place of the first `old_len` bytes of a value.
+    /// Replaces the first `old_len` bytes of the value of entry `at` with `head`.
     pub(super) fn replace(&mut self, at: usize, old_len: usize, head: &[u8]) {
         let value_at = self.parts(self.start(at)).2;
         let (old_end, new_end) = (value_at + old_len, value_at + head.len());
@@ -291,7 +292,6 @@ impl Page {
         self.entries[value_at..new_end].copy_from_slice(head);
     }
 
-    /// Removes an entry.
     pub(super) fn remove(&mut self, at: usize) {
         let (start, end) = (self.start(at), self.end(at));
         if self.parts(start).1 {
@@ -309,13 +309,13 @@ impl Page {
         self.run = 0;
     }
 
-    /// Whether an entry was added to a page that has no room for it, or others grew too much.
+    /// Whether the page must be split. The size limit is lower after an insertion (`added`) than after an update.
     pub(super) fn is_overfull(&self, added: bool) -> bool {
         self.len() > 1 && self.entries.len() > if added { FULL } else { OVERFULL }
     }
 
-    /// Where to split a page: in the middle, or where entries come one behind the other, so that these pages
-    /// stay full.
+    /// Returns the index at which to split: the middle by size or, during sequential insertion, the insertion point,
+    /// which leaves the left page full.
     pub(super) fn middle(&self) -> usize {
         let at = self.run_end().unwrap_or_else(|| {
             let half = self.entries.len() / 2;
@@ -330,7 +330,7 @@ impl Page {
         (self.run >= RUN).then_some(self.added_at as usize)
     }
 
-    /// A page of these entries alone.
+    /// Copies the entries in `range` into a new page, with a recomputed prefix.
     pub(super) fn part(&self, range: Range<usize>) -> Self {
         let ends = [range.start, range.end.saturating_sub(1)];
         let [Some(first), Some(last)] = ends.map(|at| self.entry(at)) else {
@@ -340,7 +340,7 @@ impl Page {
         self.with_shared(len, range)
     }
 
-    /// The entries of both; those of `later` are all behind those of `self`.
+    /// Merges two pages into a new one. All keys of `later` must be greater than those of `self`.
     pub(super) fn join(&self, later: &Self) -> Self {
         let len = common(&self.shared, &later.shared);
         let mut both = self.with_shared(len, 0..self.len());
@@ -348,7 +348,7 @@ impl Page {
         both
     }
 
-    /// A page of these entries, in which the first `len` bytes of all keys are kept once.
+    /// Copies the entries in `range` into a new page whose prefix is the first `len` bytes of their keys.
     fn with_shared(&self, len: usize, range: Range<usize>) -> Self {
         let Some(first) = self.entry(range.start) else {
             return Self::default();
@@ -364,19 +364,19 @@ impl Page {
         page
     }
 
-    /// Adds entries of another page at the end.
+    /// Appends the entries in `range` of the page `from`.
     fn append(&mut self, from: &Self, range: Range<usize>) {
         self.slots.reserve_exact(range.len());
         self.extend(range.filter_map(|at| from.entry(at)));
     }
 
-    /// Adds entries at the end.
+    /// Appends sorted entries, whose keys must start with this page's prefix.
     fn extend<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>> + Clone) {
         let skip = self.shared.len();
         let len = |e: Entry<'_>| e.shared.len() + e.rest.len() - skip + e.value.len() + 2;
         reserve(&mut self.entries, entries.clone().map(len).sum());
         for entry in entries {
-            // Behind what all keys of this page begin with.
+            // The new suffix is the key without this page's prefix. It may include the end of the entry's old prefix.
             let begin = entry.shared.get(skip..).unwrap_or_default();
             let rest = &entry.rest[skip.saturating_sub(entry.shared.len())..];
             let start = self.entries.len();
@@ -395,7 +395,8 @@ impl Page {
     }
 }
 
-/// How many of these entries have room in one page: at least one. They lie in none, and are in order.
+/// Returns how many of the leading entries fit into one page; at least one. They must be sorted and made by
+/// `Entry::new`.
 pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
     let (mut shared, mut bytes, mut count) = (None::<&[u8]>, 0, 0);
     for entry in entries {
@@ -407,7 +408,7 @@ pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
             &begin[..common(begin, key)]
         };
         shared = Some(begin);
-        // Two bytes for the length of the key, which mostly takes one.
+        // Allow two bytes for the varint of the key length, which usually takes one.
         bytes += key.len() + entry.value.len() + 2;
         if count > 0 && bytes - (count + 1) * begin.len() > FULL {
             break;
@@ -417,7 +418,7 @@ pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
     count
 }
 
-/// The shortest key that is behind `before` and not behind `after`.
+/// Returns the shortest separator key that is greater than the key of `before` and at most the key of `after`.
 pub(super) fn bound(before: Entry<'_>, after: Entry<'_>) -> Vec<u8> {
     let (mut low, mut high) = (Vec::new(), Vec::new());
     before.key_into(&mut low);
@@ -426,7 +427,7 @@ pub(super) fn bound(before: Entry<'_>, after: Entry<'_>) -> Vec<u8> {
     high
 }
 
-/// The first four bytes as a number that sorts like them; those of a shorter key are taken for zeros.
+/// Returns the first four bytes of a key suffix, zero-padded, as a big-endian integer that sorts like them.
 fn sorting(rest: &[u8]) -> u32 {
     match rest.first_chunk() {
         Some(first) => u32::from_be_bytes(*first),
@@ -442,18 +443,17 @@ fn head_of(len: usize, has_attached: bool) -> u64 {
     (len as u64) << 1 | u64::from(has_attached)
 }
 
-/// How many bytes both begin with.
 fn common(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// Places in a page: one has some kilobytes, or two entries.
+/// Converts an offset or index to `u32`. It always fits: a page holds a few kilobytes, or just a few large entries.
 pub(super) fn narrow(place: usize) -> u32 {
     u32::try_from(place).expect("a page is smaller than 4 GiB")
 }
 
-/// Makes room for `more` bytes. Pages grow little and are many, so they do not double. The allocator has four block
-/// sizes between two powers of two: a page takes the smallest that fits, and uses all of it before it moves.
+/// Reserves room for `more` bytes. Pages are numerous and grow slowly, so capacity is not doubled. It is rounded up to
+/// the allocator's next size class (four per power of two), which a page fills before it is reallocated.
 fn reserve(bytes: &mut Vec<u8>, more: usize) {
     let needed = bytes.len() + more;
     if needed > bytes.capacity() {
@@ -462,7 +462,7 @@ fn reserve(bytes: &mut Vec<u8>, more: usize) {
     }
 }
 
-/// Moves what is behind `at` by `len` bytes.
+/// Opens a gap of `len` bytes at offset `at` by shifting the following bytes to the right.
 fn make_room(bytes: &mut Vec<u8>, at: usize, len: usize) {
     let before = bytes.len();
     reserve(bytes, len);
