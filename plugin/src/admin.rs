@@ -1,4 +1,5 @@
-//! The admin port of a server, through a port-forward: its status, and the request to transfer the leadership.
+//! HTTP calls over a port-forward: status and leadership transfer on a server's admin port, and uploads on the backup
+//! agent's port.
 
 use std::time::Duration;
 
@@ -16,26 +17,27 @@ use crate::report::Report;
 use crate::text::clean;
 use crate::{exec, forward};
 
-/// How long one server may take to tell its status, the way to it included.
+/// Timeout for fetching one server's status, including the setup of the port-forward.
 const STATUS_WITHIN: Duration = Duration::from_secs(4);
 
-/// How long a leadership transfer may take beyond its deadline.
+/// Added to the deadline of a leadership transfer to give the timeout of the HTTP request.
 const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
 
-/// How long the last writes may take to the store.
+/// Timeout for the backup agent to upload the latest writes to the object store.
 const BACKUP_WITHIN: Duration = Duration::from_secs(120);
 
-/// The container of the server, and the command in it that prints the admin token.
+/// Name of the server's container, in which `PRINT_TOKEN` runs to print the admin token.
 const CONTAINER: &str = "quorate";
 const PRINT_TOKEN: [&str; 3] = ["/quorate", "admin-token", "/data"];
 
-/// Longest answer that is taken, bytes.
+/// Maximum size of an HTTP response body, in bytes.
 const ANSWER_LEN_MAX: usize = 1024 * 1024;
 
-/// Asks the server in a pod for its status; why it gave none otherwise.
+/// Fetches the status of the server in `pod`.
 ///
 /// # Errors
-/// In words, to be shown beside the pod: one that does not answer is an observation.
+/// Fails if the server is unreachable, times out or sends an invalid response. The error is plain text, because the
+/// caller displays it next to the pod instead of aborting.
 pub async fn status(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Report, String> {
     let exchange = async {
         let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT)
@@ -56,10 +58,10 @@ fn read_status(status: StatusCode, body: &[u8]) -> Result<Report, String> {
     serde_json::from_slice(body).map_err(|error| format!("its answer is not valid: {error}"))
 }
 
-/// Has the leader in a pod transfer the leadership; returns who leads then.
+/// Asks the leader in `pod` to transfer the leadership, and returns the id of the new leader.
 ///
 /// # Errors
-/// When it refuses, with its reason, or does not answer.
+/// Fails if the leader is unreachable, refuses the transfer or does not respond in time.
 pub async fn transfer(
     cluster: &Cluster,
     namespace: &str,
@@ -85,7 +87,8 @@ pub async fn transfer(
             .map_err(silent)
     };
     let (mut status, mut body) = post(None).await?;
-    // Servers that trust loopback need no token, and so no permission for pods/exec.
+    // Fetch the admin token only after a 401: servers that trust loopback need none, so the user needs no permission
+    // for pods/exec.
     if status == StatusCode::UNAUTHORIZED {
         let token = exec::run(cluster, pod, CONTAINER, &PRINT_TOKEN.map(str::to_owned)).await?;
         (status, body) = post(Some(token.trim())).await?;
@@ -118,10 +121,11 @@ fn read_transfer(status: StatusCode, body: &[u8]) -> Result<u8, String> {
     }
 }
 
-/// Has the agent in a pod upload all that is not in the backup; returns how far it is then.
+/// Asks the backup agent in `pod` to upload all pending writes, and returns the resulting backup status.
 ///
 /// # Errors
-/// When it refuses, with its reason, or does not answer.
+/// Fails if the agent is unreachable, times out or returns no backup status. A failed upload is reported in the `error`
+/// field of the status instead.
 pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<BackupPage, Failure> {
     let mut forwarded = forward::connect(&cluster.client, namespace, pod, BACKUP_PORT).await?;
     let silent = |why| Failure::Silent {
@@ -139,7 +143,7 @@ pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Bac
     })
 }
 
-/// An answer with an error is one, too, if it says how far the backup is.
+/// Parses the backup agent's response. A non-200 response is accepted if its body is a backup status with `error` set.
 fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupPage, String> {
     let report: Option<BackupPage> = serde_json::from_slice(body).ok();
     let is_reported = |report: &BackupPage| status == StatusCode::OK || report.error.is_some();
@@ -149,7 +153,7 @@ fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupPage, String> {
         .ok_or_else(|| format!("{status}: {}", words()))
 }
 
-/// One HTTP exchange over a connection; what went wrong in words.
+/// Sends one HTTP request over `stream`, and returns the status code and body of the response.
 async fn ask<S>(
     stream: S,
     method: Method,
@@ -180,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    /// What a server hears, and what comes of its answer.
+    /// Sends a request to a mock server that replies with `answer`. Returns the raw request and the client's result.
     async fn answered(
         answer: &str,
         method: Method,

@@ -1,14 +1,14 @@
-//! What to do next when something is wrong. Pure.
+//! Suggests next steps for an unhealthy ensemble. Does no I/O.
 
 use quorate_crd::condition_type;
 
 use crate::operators;
 use crate::view::{Member, Role, View};
 
-/// Members that are spoken of one by one, at most: what keeps more than these away is one thing.
+/// Maximum number of down members that get their own advice. If more are down, they probably share one cause.
 const MEMBERS_MAX: usize = 3;
 
-/// What a person may do, most urgent first; empty when nothing is wrong.
+/// Returns suggested actions for the user, most urgent first. Empty if the ensemble is healthy.
 #[must_use]
 pub fn next_steps(view: &View) -> Vec<String> {
     let (name, namespace) = (&view.name, &view.namespace);
@@ -50,7 +50,7 @@ pub fn next_steps(view: &View) -> Vec<String> {
     steps
 }
 
-/// Whether a condition does not hold for this reason.
+/// Whether the condition of type `kind` has status `False` with the given `reason`.
 fn has_reason(view: &View, kind: &str, reason: &str) -> bool {
     let condition = view.condition(kind);
     condition.is_some_and(|condition| condition.status == "False" && condition.reason == reason)

@@ -10,10 +10,10 @@ use crate::{admin, exec};
 
 const CONTAINER: &str = "backup";
 
-/// The program in the image of the servers.
+/// Path of the `quorate` binary in the server image.
 const PROGRAM: &str = "/quorate";
 
-/// A backup agent.
+/// An ensemble's backup agent: its pod, and the backup URL and options from its container's arguments.
 pub(crate) struct Agent {
     pod: String,
     url: String,
@@ -21,8 +21,8 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Finds the agent of an ensemble, and has it upload the last writes. The wanted moment may be seconds ago, and with
-    /// the present in the backup, a restore can be undone.
+    /// Finds the backup agent of ensemble `name` and makes it upload the latest writes. The restore point may be only
+    /// seconds old, and a restore can be undone only if the backup contains the current state.
     pub(crate) async fn up_to_date(cluster: &Cluster, name: &str) -> Result<Self, Failure> {
         let namespace = &cluster.namespace;
         if cluster.ensemble(name).await?.spec.backup.is_none() {
@@ -55,7 +55,8 @@ impl Agent {
         })
     }
 
-    /// A subcommand of `quorate` with the agent's backup, and those of its options that `shared` names.
+    /// Builds the command line `quorate <subcommand> <backup URL>`, followed by the agent's options that are listed in
+    /// `shared`.
     pub(crate) fn command(&self, subcommand: &[&str], shared: &[&str]) -> Vec<String> {
         let is_shared = |pair: &&[String]| {
             pair.first()
@@ -66,7 +67,7 @@ impl Agent {
         (words.into_iter().map(str::to_owned).chain(options.cloned())).collect()
     }
 
-    /// Runs a command and prints its output.
+    /// Runs `command` in the agent's container and prints its output.
     pub(crate) async fn show(&self, cluster: &Cluster, command: &[String]) -> Result<(), Failure> {
         let output = exec::run(cluster, &self.pod, CONTAINER, command).await?;
         for line in output.lines() {

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line arguments of `kubectl quorate`.
 
 use std::path::PathBuf;
 
@@ -6,39 +6,39 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::MigrationStage;
 
-/// Longest wait, seconds: a day.
+/// Maximum value of `--timeout-s`: one day.
 const WAIT_MAX_S: u64 = 24 * 60 * 60;
 
 /// Inspect and manage ensembles of the Quorate operator.
 #[derive(Debug, Parser)]
 #[command(name = "kubectl quorate", bin_name = "kubectl quorate", version)]
 pub struct Arguments {
-    /// Which cluster, and where in it.
+    /// Options that select the cluster and namespace.
     #[command(flatten)]
     pub connection: ConnectionOptions,
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// Which cluster, and where in it: the options of kubectl.
+/// The standard kubectl options that select the cluster and namespace.
 #[derive(Debug, Default, Args)]
 pub struct ConnectionOptions {
-    /// Namespace of the ensemble [default: that of the context]
+    /// Namespace of the ensemble [default: the namespace of the context]
     #[arg(short, long, global = true)]
     pub namespace: Option<String>,
-    /// Context of the kubeconfig
+    /// Name of the kubeconfig context to use
     #[arg(long, global = true)]
     pub context: Option<String>,
-    /// Path of the kubeconfig
+    /// Path of the kubeconfig file
     #[arg(long, global = true)]
     pub kubeconfig: Option<PathBuf>,
 }
 
-/// What to do.
+/// The subcommands of `kubectl quorate`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the leader, members, zones, lag and problems of ensembles, and what to do
+    /// Show the leader, members, zones, lag and problems of ensembles, with suggested next steps
     Status(Status),
     /// Transfer the leadership to another voter
     Transfer(Transfer),
@@ -48,9 +48,9 @@ pub enum Command {
     Recover(Recover),
     /// Move the votes of a running ZooKeeper ensemble to this one, or back
     Migrate(Migrate),
-    /// Upload the last writes to the backup and show how far it is, or show the history of a subtree
+    /// Upload the latest writes to the backup and show its status, or show the history of a subtree
     Backup(Backup),
-    /// Bring a subtree back from the backup, while the ensemble runs
+    /// Restore a subtree from the backup while the ensemble is running
     Restore(Restore),
     /// Show the events of an ensemble and its StatefulSets, pods and volumes, oldest first
     Events(Events),
@@ -58,7 +58,7 @@ pub enum Command {
     Zk(Zk),
 }
 
-/// `status`.
+/// Arguments of `kubectl quorate status`.
 #[derive(Debug, Args)]
 pub struct Status {
     /// Name of the ensemble [default: all in the namespace]
@@ -66,19 +66,19 @@ pub struct Status {
     /// Show the ensembles of all namespaces
     #[arg(short = 'A', long, conflicts_with_all = ["name", "namespace"])]
     pub all_namespaces: bool,
-    /// Output format for programs
+    /// Machine-readable output format
     #[arg(short, long, value_enum)]
     pub output: Option<Form>,
 }
 
-/// A form of output for programs.
+/// A machine-readable output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Form {
-    /// One JSON document
+    /// Print a single JSON document
     Json,
 }
 
-/// `transfer`.
+/// Arguments of `kubectl quorate transfer`.
 #[derive(Debug, Args)]
 pub struct Transfer {
     /// Name of the ensemble
@@ -91,7 +91,7 @@ pub struct Transfer {
     pub deadline_ms: u64,
 }
 
-/// `restart`.
+/// Arguments of `kubectl quorate restart`.
 #[derive(Debug, Args)]
 pub struct Restart {
     /// Name of the ensemble
@@ -104,21 +104,21 @@ pub struct Restart {
     pub timeout_s: u64,
 }
 
-/// `recover`.
+/// Arguments of `kubectl quorate recover`.
 #[derive(Debug, Args)]
 pub struct Recover {
     /// Name of the ensemble
     pub name: String,
-    /// The pod to continue from [default: the voter that has most]
+    /// The pod whose data to recover from [default: the voter with the newest data]
     #[arg(long, value_name = "POD")]
     pub from: Option<String>,
-    /// The last transaction that you have seen in this pod; if it has another one, nothing is done
+    /// The last zxid that you expect in the --from pod; if it differs, the recovery is refused
     #[arg(long, value_name = "ZXID", requires = "from")]
     pub zxid: Option<String>,
-    /// A voter that does not answer and whose volume is lost for good; repeat it for each
+    /// An unreachable voter whose volume is permanently lost; can be repeated
     #[arg(long, value_name = "POD")]
     pub abandon: Vec<String>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, requires = "from", requires = "zxid")]
     pub yes: bool,
     /// Stop waiting for the new leader after this many seconds; the recovery continues
@@ -126,27 +126,27 @@ pub struct Recover {
     pub timeout_s: u64,
 }
 
-/// `migrate`.
+/// Arguments of `kubectl quorate migrate`.
 #[derive(Debug, Args)]
 pub struct Migrate {
-    /// Name of the ensemble, which has spec.bootstrap.fromEnsemble; or the word plan
+    /// Name of an ensemble that has spec.bootstrap.fromEnsemble, or "plan"
     pub name: String,
-    /// After the word plan: inspect the servers of this StatefulSet, and print the ZkEnsemble to apply
+    /// With plan: inspect the servers of this StatefulSet, and print the ZkEnsemble to apply
     #[arg(value_name = "STATEFULSET", conflicts_with_all = ["back", "finish", "dry_run", "yes"])]
     pub stateful_set: Option<String>,
     /// With plan: name of the new ensemble [default: STATEFULSET-quorate]
     #[arg(long = "name", value_name = "NAME", requires = "stateful_set")]
     pub new_name: Option<String>,
-    /// Give the votes back to the old servers
+    /// Roll back: return the votes to the old ZooKeeper servers
     #[arg(long, conflicts_with = "finish")]
     pub back: bool,
     /// End the migration; the old servers cannot return afterwards
     #[arg(long)]
     pub finish: bool,
-    /// Only show what would happen, and what is in the way
+    /// Only show what would happen, and any blockers
     #[arg(long, conflicts_with = "yes")]
     pub dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
     /// Stop waiting after this many seconds; the migration continues
@@ -155,7 +155,7 @@ pub struct Migrate {
 }
 
 impl Migrate {
-    /// The stage that is asked for.
+    /// Returns the target migration stage that `--back` and `--finish` select.
     #[must_use]
     pub fn stage(&self) -> MigrationStage {
         match (self.back, self.finish) {
@@ -166,32 +166,32 @@ impl Migrate {
     }
 }
 
-/// `backup`.
+/// Arguments of `kubectl quorate backup`.
 #[derive(Debug, Args)]
 pub struct Backup {
-    /// Name of the ensemble; or the word history
+    /// Name of the ensemble, or "history"
     pub name: String,
-    /// After the word history: name of the ensemble
+    /// With history: name of the ensemble
     #[arg(value_name = "ENSEMBLE", requires = "path")]
     pub history_of: Option<String>,
-    /// With history: print when this node or its subtree was changed, and by which session
+    /// With history: print when this znode or its subtree was changed, and by which session
     pub path: Option<String>,
-    /// With history: leave out changes before this time, such as "2 hours ago"
+    /// With history: omit changes before this time, such as "2 hours ago"
     #[arg(long, value_name = "TIME", requires = "path", value_parser = quorate_cli::time::parse)]
     pub since: Option<Timestamp>,
-    /// With history: print at most so many of the newest changes [default: 100]
+    /// With history: print at most this many of the newest changes [default: 100]
     #[arg(long, requires = "path", value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub limit: Option<u32>,
 }
 
-/// `restore`.
+/// Arguments of `kubectl quorate restore`.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// Name of the ensemble
     pub name: String,
-    /// The top node of the subtree, such as /orders
+    /// Root znode of the subtree to restore, such as /orders
     pub path: String,
-    /// Restore it as of this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
+    /// Restore the subtree as of this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
     #[arg(
         long,
         value_name = "TIME",
@@ -200,21 +200,21 @@ pub struct Restore {
         conflicts_with = "zxid"
     )]
     pub at: Option<Timestamp>,
-    /// Restore it as of this transaction
+    /// Restore the subtree as of this transaction
     #[arg(long)]
     pub zxid: Option<String>,
-    /// Restore it as it was just before it was last deleted
+    /// Restore the subtree as it was just before it was last deleted
     #[arg(long, conflicts_with_all = ["at", "zxid"])]
     pub before_delete: bool,
     /// Only show what would be added, changed and removed
     #[arg(long, conflicts_with = "yes")]
     pub dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
 }
 
-/// `events`.
+/// Arguments of `kubectl quorate events`.
 #[derive(Debug, Args)]
 pub struct Events {
     /// Name of the ensemble
@@ -224,12 +224,12 @@ pub struct Events {
     pub watch: bool,
 }
 
-/// `zk`.
+/// Arguments of `kubectl quorate zk`.
 #[derive(Debug, Args)]
 pub struct Zk {
     /// Name of the ensemble
     pub name: String,
-    /// Use TLS, and trust servers with a certificate of these CAs (PEM)
+    /// Use TLS, and verify the servers against the CA certificates in this file (PEM)
     #[arg(long, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
     /// Certificate of the client (PEM)
@@ -238,7 +238,7 @@ pub struct Zk {
     /// Private key of the client (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// Options and a command of `quorate cli`; without a command it is interactive
+    /// Options and a command for `quorate cli`; without a command, an interactive shell starts
     #[arg(last = true, allow_hyphen_values = true)]
     pub words: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! `kubectl quorate backup`: has the last writes of an ensemble uploaded, and shows how far its backup is.
-//! `kubectl quorate backup history` shows the changes of a subtree.
+//! `kubectl quorate backup` uploads an ensemble's latest writes and prints the backup status. `kubectl quorate backup
+//! history` prints the change history of a subtree.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -13,10 +13,10 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::text::{clean, pad};
 
-/// Uploads what is not in the backup yet; returns the exit code.
+/// Runs `kubectl quorate backup` or `backup history`, and returns the exit code.
 ///
 /// # Errors
-/// When the ensemble has no backup, its agent does not answer, or the upload fails.
+/// Fails if the ensemble has no backup configured, its agent does not respond, or the upload fails.
 pub async fn run(cluster: &Cluster, asked: &Backup) -> Result<u8, Failure> {
     if let (Some(name), Some(path)) = (&asked.history_of, &asked.path) {
         return history(cluster, asked, name, path).await;
@@ -56,7 +56,7 @@ async fn history(cluster: &Cluster, asked: &Backup, name: &str, path: &str) -> R
     Ok(0)
 }
 
-/// How far the backup is, in lines.
+/// Formats the backup status for the terminal: location, last archived zxid, last snapshot and last verification.
 fn text(name: &str, wanted: &Wanted, report: &BackupPage) -> String {
     let place = match (&wanted.url, &wanted.volume) {
         (Some(url), _) => url.clone(),

@@ -1,4 +1,4 @@
-//! The API server: which one, and the objects of ensembles.
+//! Connects to the Kubernetes API server, and reads and patches ensembles and related objects.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,41 +17,41 @@ use crate::arguments::ConnectionOptions;
 use crate::failure::{Asked, Failure, chain};
 use crate::proxy;
 
-/// The kind, as roles name it.
+/// The RBAC resource name of `ZkEnsemble`.
 pub const ENSEMBLES: &str = "zkensembles.quorate.dev";
 
-/// Who changed an object, as the API server notes it.
+/// Field manager that the API server records for the plugin's patches.
 const FIELD_MANAGER: &str = "kubectl-quorate";
 
-/// Label of a node with its zone.
+/// The well-known node label that holds the node's zone.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// Ensembles that one call shows at most.
+/// Maximum number of ensembles that are listed. Further pages are not fetched.
 const ENSEMBLES_MAX: u32 = 200;
 
-/// Pods of one ensemble at most: 7 voters, their stand-ins, and 7 zones of 31 observers.
+/// Maximum number of pods listed per ensemble. Covers 7 voters, their replacements, and 7 zones of 31 observers.
 const PODS_MAX: u32 = 500;
 
-/// Questions to the API server under way at the same time.
+/// Maximum number of concurrent requests to the API server.
 pub const CONCURRENCY: usize = 16;
 
-/// Names of ensembles that a message lists at most.
+/// Maximum number of existing ensembles named in the "no such ensemble" error.
 const NAMES_SHOWN: usize = 20;
 
-/// A cluster, and a namespace in it.
+/// A Kubernetes API client and the namespace that the command operates on.
 #[derive(Clone)]
 pub struct Cluster {
-    /// The way to the API server.
+    /// Client for the Kubernetes API server.
     pub client: Client,
-    /// The namespace that is meant.
+    /// The namespace from `--namespace`, or else from the kubeconfig context.
     pub namespace: String,
 }
 
 impl Cluster {
-    /// Finds the cluster as kubectl does.
+    /// Creates a client, resolving the kubeconfig, context, namespace and proxy as kubectl does.
     ///
     /// # Errors
-    /// When none is named, or its configuration cannot be used.
+    /// Fails if no cluster is configured or its configuration is invalid.
     pub async fn connect(options: &ConnectionOptions) -> Result<Self, Failure> {
         let unusable = |error: &dyn std::error::Error| Failure::NoCluster(chain(error));
         let chosen = KubeConfigOptions {
@@ -85,10 +85,11 @@ impl Cluster {
         Ok(Self { client, namespace })
     }
 
-    /// Gets an ensemble of the namespace.
+    /// Fetches the `ZkEnsemble` called `name` from the current namespace.
     ///
     /// # Errors
-    /// When it is not there, with the names of those that are, or the API server refuses.
+    /// Fails if the API request fails or the ensemble does not exist. In the latter case the error lists the existing
+    /// ensembles.
     pub async fn ensemble(&self, name: &str) -> Result<ZkEnsemble, Failure> {
         let api: Api<ZkEnsemble> = Api::namespaced(self.client.clone(), &self.namespace);
         let asked = self.asked("get", ENSEMBLES);
@@ -108,10 +109,10 @@ impl Cluster {
         })
     }
 
-    /// Lists the ensembles of the namespace, or of all.
+    /// Lists the ensembles in the current namespace, or in all namespaces.
     ///
     /// # Errors
-    /// When the API server refuses, or does not know them.
+    /// Fails if the API request fails or the `ZkEnsemble` CRD is not installed.
     pub async fn ensembles(&self, all_namespaces: bool) -> Result<Vec<ZkEnsemble>, Failure> {
         let client = self.client.clone();
         let (api, namespace): (Api<ZkEnsemble>, _) = if all_namespaces {
@@ -133,16 +134,17 @@ impl Cluster {
         }
     }
 
-    /// Sets an annotation of an ensemble.
+    /// Sets an annotation on the ensemble called `name`.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn annotate(&self, name: &str, key: &str, value: &str) -> Result<(), Failure> {
         let change = json!({ "metadata": { "annotations": { key: value } } });
         self.merge::<ZkEnsemble>(ENSEMBLES, name, &change).await
     }
 
-    /// Merges a change into an object of the namespace; `resource` is its kind as roles name it.
+    /// Applies a JSON merge patch to an object in the current namespace. `resource` is its RBAC name, for error
+    /// messages.
     pub(crate) async fn merge<K>(
         &self,
         resource: &'static str,
@@ -163,7 +165,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Why the operator would do nothing, and what to do about it.
+    /// Builds the error for an ensemble with `spec.suspend` set, including the command that resumes it.
     #[must_use]
     pub fn suspended(&self, name: &str) -> Failure {
         Failure::Suspended(format!(
@@ -173,10 +175,10 @@ impl Cluster {
         ))
     }
 
-    /// Lists the pods of an ensemble, by name.
+    /// Lists the pods of an ensemble, sorted by name.
     ///
     /// # Errors
-    /// When the API server refuses.
+    /// Fails if the API request fails.
     pub async fn pods(&self, namespace: &str, ensemble: &str) -> Result<Vec<Pod>, Failure> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let asked = Asked {
@@ -196,7 +198,7 @@ impl Cluster {
         Ok(pods)
     }
 
-    /// The zones of the nodes that these pods are on, and what could not be had of them, in words.
+    /// Maps the node of each pod to its zone. Also returns a warning if a node could not be read.
     pub async fn zones(&self, pods: &[Pod]) -> (BTreeMap<String, String>, Option<String>) {
         let api: Api<Node> = Api::all(self.client.clone());
         let names: std::collections::BTreeSet<&String> = pods
@@ -235,7 +237,7 @@ impl Cluster {
         (zones, trouble)
     }
 
-    /// What is asked in this namespace.
+    /// Describes an API request in the current namespace, for use in error messages.
     #[must_use]
     pub fn asked(&self, verb: &'static str, resource: &'static str) -> Asked<'_> {
         Asked {
@@ -246,7 +248,7 @@ impl Cluster {
     }
 }
 
-/// The names of these, in words.
+/// Lists the names of `ensembles` for the "no such ensemble" error.
 fn listed(ensembles: &[ZkEnsemble]) -> String {
     if ensembles.is_empty() {
         return "there are no ensembles in this namespace: see kubectl quorate status -A"
@@ -275,10 +277,10 @@ mod tests {
 
     use super::*;
 
-    /// Longest wait for a made-up proxy.
+    /// Timeout for the exchange with the mock proxy.
     const WITHIN: Duration = Duration::from_secs(20);
 
-    /// Reads the head of a request.
+    /// Reads an HTTP request line and headers, up to the blank line.
     async fn head(stream: &mut TcpStream) -> String {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
@@ -287,8 +289,8 @@ mod tests {
         String::from_utf8(head).unwrap()
     }
 
-    /// A proxy that is the API server, too: takes a connection through it and answers one request. Returns what it
-    /// was asked.
+    /// A mock HTTP proxy that also acts as the API server: accepts one CONNECT, then replies to one tunneled request
+    /// with `answer`. Returns the heads of both requests.
     async fn proxy(listener: TcpListener, answer: Value) -> [String; 2] {
         let (mut stream, _) = listener.accept().await.unwrap();
         let connect = head(&mut stream).await;
@@ -314,7 +316,7 @@ mod tests {
             "contexts": [{ "name": "shop", "context": {
                 "cluster": "far", "user": "ann", "namespace": "shop",
             } }],
-            // Nobody listens there: only the proxy can answer.
+            // Nothing listens on the server's address, so the request can succeed only through the proxy.
             "clusters": [{ "name": "far", "cluster": {
                 "server": "http://127.0.0.1:9", "proxy-url": format!("http://ann:secret@{at}"),
             } }],

@@ -1,10 +1,10 @@
-//! The question before data is given up.
+//! The confirmation prompt for destructive operations.
 
 use std::io::{BufRead as _, Write as _};
 
 use crate::failure::Failure;
 
-/// Asks for the name of the ensemble; true when it was typed.
+/// Prompts the user to type the ensemble's name, and returns whether the input matches `name`.
 pub(crate) fn agrees(name: &str) -> Result<bool, Failure> {
     anstream::print!("\nTo continue, type the name of the ensemble: ");
     let failed = |error| Failure::System("cannot ask", error);

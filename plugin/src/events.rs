@@ -1,4 +1,5 @@
-//! `kubectl quorate events`: what was done with an ensemble, its StatefulSets, pods and volumes, in the order of time.
+//! `kubectl quorate events`: prints the Kubernetes events of an ensemble and its StatefulSets, pods and volumes, oldest
+//! first.
 
 use std::collections::HashMap;
 
@@ -16,16 +17,16 @@ use crate::failure::{Asked, Failure};
 use crate::names::Names;
 use crate::text::{clean, pad};
 
-/// Events of a page of the list.
+/// Number of events requested per page of the list call.
 const PAGE: u32 = 500;
 
-/// Events of a namespace that are looked through at most.
+/// Maximum number of events fetched from the namespace before filtering.
 const EVENTS_MAX: usize = 50_000;
 
-/// Shows the events; returns the exit code.
+/// Runs `kubectl quorate events`, and returns the exit code.
 ///
 /// # Errors
-/// When the ensemble is not there, or the API server refuses.
+/// Fails if the ensemble does not exist or an API request fails.
 pub async fn run(cluster: &Cluster, asked: &Events) -> Result<u8, Failure> {
     let object = cluster.ensemble(&asked.name).await?;
     let about = About::of(&object);
@@ -49,7 +50,7 @@ pub async fn run(cluster: &Cluster, asked: &Events) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Whose events are shown.
+/// Selects the events of one ensemble and of its StatefulSets, pods and PVCs.
 #[derive(Debug)]
 struct About {
     ensemble: String,
@@ -96,7 +97,7 @@ async fn list(api: &Api<Event>, asked: Asked<'_>) -> Result<Vec<Event>, Failure>
     }
 }
 
-/// Shows the events there are, and those that come, until the process is asked to stop.
+/// Prints the existing events, then streams new ones until the process is interrupted.
 async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), Failure> {
     let mut shown: HashMap<String, Timestamp> = HashMap::new();
     let mut first: Vec<Event> = Vec::new();
@@ -147,7 +148,7 @@ async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), F
     }
 }
 
-/// When it happened last.
+/// Returns the time of the event's most recent occurrence.
 fn time(event: &Event) -> Timestamp {
     let series = event
         .series
@@ -164,7 +165,7 @@ fn time(event: &Event) -> Timestamp {
         .unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
-/// One event in a line.
+/// Formats an event as one line of output.
 fn line(event: &Event) -> String {
     let at = time(event).strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let text = |text: &Option<String>| clean(text.as_deref().unwrap_or_default());

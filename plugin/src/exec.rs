@@ -1,4 +1,4 @@
-//! Commands in containers, through the API server.
+//! Runs commands in containers through the API server, like `kubectl exec`.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, AttachParams};
@@ -8,13 +8,14 @@ use crate::cluster::Cluster;
 use crate::failure::{Asked, Failure};
 use crate::text::clean;
 
-/// Longest output that is taken, bytes.
+/// Maximum number of bytes read from each of stdout and stderr.
 const OUTPUT_LEN_MAX: u64 = 1 << 20;
 
-/// Runs a command without a shell; returns its output.
+/// Runs `command` in a container without a shell, and returns its stdout.
 ///
 /// # Errors
-/// When the API server refuses, the connection breaks, or the command fails: with its own words.
+/// Fails if the API request fails, the connection breaks, or the command fails. A failed command's stderr becomes the
+/// error message.
 pub(crate) async fn run(
     cluster: &Cluster,
     pod: &str,
@@ -22,7 +23,7 @@ pub(crate) async fn run(
     command: &[String],
 ) -> Result<String, Failure> {
     let namespace = &cluster.namespace;
-    // Which of the verbs the API server asks for depends on its version.
+    // The RBAC verb required for pods/exec depends on the Kubernetes version, so the error message names both.
     let asked = Asked {
         verb: "get and create",
         resource: "pods/exec",

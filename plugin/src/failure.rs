@@ -1,154 +1,154 @@
-//! What can go wrong, each with what to do about it.
+//! The plugin's error type. Where possible, a message tells the user how to fix the problem.
 
 use kube::client::UpgradeConnectionError;
 use thiserror::Error;
 
 use crate::text::clean;
 
-/// Why something was not done.
+/// An error that ends a plugin command.
 #[derive(Debug, Error)]
 pub enum Failure {
-    /// No cluster is named, or its configuration cannot be used.
+    /// No cluster is configured, or its configuration is invalid.
     #[error(
         "cannot connect to a cluster: {0}\nset --kubeconfig, --context or the variable KUBECONFIG"
     )]
     NoCluster(String),
-    /// The API server does not know the kind.
+    /// The `ZkEnsemble` CRD is not installed.
     #[error(
         "the cluster has no resource type ZkEnsemble: install the operator (helm install quorate ..)"
     )]
     NoKind,
-    /// There is no such ensemble.
+    /// The named ensemble does not exist.
     #[error("there is no ensemble {name:?} in namespace {namespace:?}; {others}")]
     NoEnsemble {
-        /// The name that was given.
+        /// The ensemble name that the user gave.
         name: String,
-        /// Where it was looked for.
+        /// The namespace that was searched.
         namespace: String,
-        /// Those that there are, in words.
+        /// Text that lists the existing ensembles, or explains why they could not be listed.
         others: String,
     },
-    /// The person may not do it.
+    /// The API server rejected a request with 401 or 403.
     #[error(
         "permission denied{by}: you need the {} {verb} on {resource} in namespace {namespace:?}",
         called(.verb)
     )]
     Forbidden {
-        /// What the API server said, in words that follow "not allowed".
+        /// The API server's message in parentheses, with a leading space; empty if unavailable.
         by: String,
-        /// What would have to be allowed.
+        /// The RBAC verb or verbs that the user needs.
         verb: &'static str,
-        /// On what.
+        /// The RBAC resource that the user needs access to.
         resource: &'static str,
-        /// Name of the namespace.
+        /// Namespace of the denied request.
         namespace: String,
     },
-    /// The API server said no, or nothing.
+    /// A Kubernetes API request failed for a reason other than permissions.
     #[error("cannot {verb} {resource} in namespace {namespace:?}: {why}")]
     Api {
-        /// What was asked.
+        /// The API verb of the failed request.
         verb: &'static str,
-        /// Of what.
+        /// The API resource of the failed request.
         resource: &'static str,
-        /// Name of the namespace.
+        /// Namespace of the failed request.
         namespace: String,
-        /// Why not.
+        /// The underlying error message.
         why: String,
     },
-    /// No server says that it leads.
+    /// No server reports that it is the leader.
     #[error("{name} has no leader: {why}; see kubectl quorate status {name} -n {namespace}")]
     NoLeader {
-        /// The ensemble.
+        /// Name of the ensemble.
         name: String,
-        /// Its namespace.
+        /// Namespace of the ensemble.
         namespace: String,
-        /// What the servers said.
+        /// Summary of how many servers responded, or why none did.
         why: String,
     },
-    /// The ensemble has no backup.
+    /// The ensemble has no `spec.backup`.
     #[error(
         "{name} has no backup: set spec.backup, for example kubectl edit zke {name} -n {namespace}"
     )]
     NoBackup {
-        /// The ensemble.
+        /// Name of the ensemble.
         name: String,
-        /// Its namespace.
+        /// Namespace of the ensemble.
         namespace: String,
     },
-    /// The wanted leader is no voter.
+    /// The target of a leadership transfer is not a voter.
     #[error("{to:?} is not a voter of {name}; use one of {voters}")]
     NoVoter {
-        /// What was given.
+        /// The value of `--to`.
         to: String,
-        /// The ensemble.
+        /// Name of the ensemble.
         name: String,
-        /// The voters.
+        /// Comma-separated list of the voters' pod names and ids.
         voters: String,
     },
-    /// A server said no.
+    /// A server, the backup agent or the operator rejected the request.
     #[error("{pod} refused: {why}")]
     Refused {
-        /// Name of the pod.
+        /// Name of the pod that rejected the request, or "the operator".
         pod: String,
-        /// Its words.
+        /// The reason given for the rejection.
         why: String,
     },
-    /// A server gave no answer.
+    /// A server or the backup agent did not respond, so the outcome of the request is unknown.
     #[error("{pod} did not answer: {why}; to see whether it was done, run kubectl quorate status")]
     Silent {
-        /// Name of the pod.
+        /// Name of the pod that did not respond.
         pod: String,
-        /// How that showed.
+        /// Description of the timeout or connection error.
         why: String,
     },
-    /// Clients need TLS, or cannot have it.
+    /// The ensemble requires client TLS and `--tls-ca` is missing, or the ensemble has no client TLS and it was given.
     #[error("{0}")]
     Tls(String),
-    /// Words that the shell does not understand.
+    /// An invalid argument: a malformed zxid, or an option that `quorate cli` rejects.
     #[error("{0}")]
     Word(String),
-    /// An option of the shell that is not to be given.
+    /// The user passed a `quorate cli` connection option that the plugin sets itself.
     #[error("remove {0}: kubectl quorate zk connects to the ensemble by itself")]
     Taken(&'static str),
-    /// No pod serves clients.
+    /// No pod of the ensemble is ready to serve clients.
     #[error("no pod of {name} is ready; see kubectl quorate status {name} -n {namespace}")]
     NoPod {
-        /// The ensemble.
+        /// Name of the ensemble.
         name: String,
-        /// Its namespace.
+        /// Namespace of the ensemble.
         namespace: String,
     },
-    /// The person did not agree.
+    /// The user declined the confirmation prompt.
     #[error("nothing was changed")]
     Declined,
-    /// A command in a pod cannot run, or failed.
+    /// A command could not be run in a pod, or it failed.
     #[error("{0}")]
     Command(String),
-    /// There is no migration, or it cannot go where it is asked to.
+    /// No migration is in progress, or it cannot reach the requested stage.
     #[error("{0}")]
     Migration(String),
-    /// There is nothing to recover.
+    /// Recovery is unnecessary or impossible: the ensemble has a leader, or the chosen voter has no usable data.
     #[error("{0}")]
     NotLost(String),
-    /// It takes too long.
+    /// The wait for the operator timed out. The operation itself continues.
     #[error(
         "not finished after {seconds} s: {state}; it continues, see kubectl quorate status {name}"
     )]
     Late {
-        /// How long it was waited.
+        /// The timeout that expired, in seconds.
         seconds: u64,
-        /// How far it is.
+        /// The last progress message before the timeout.
         state: String,
-        /// The ensemble.
+        /// Name of the ensemble.
         name: String,
     },
-    /// Nothing will happen.
+    /// The ensemble has `spec.suspend` set, so the operator would not act on the request.
     #[error("{0}")]
     Suspended(String),
-    /// The machine said no.
+    /// A local I/O error, with a description of the operation that failed.
     #[error("{0}: {1}")]
     System(&'static str, std::io::Error),
-    /// Something cannot be written as JSON.
+    /// JSON serialization failed.
     #[error("cannot write JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
@@ -157,19 +157,19 @@ fn called(verbs: &str) -> &'static str {
     if verbs.contains(' ') { "verbs" } else { "verb" }
 }
 
-/// What was asked of the API server: the words for its refusal.
+/// Describes a Kubernetes API request, so that its error message can name the verb, resource and namespace.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked<'a> {
-    /// The verb of the API.
+    /// The API verb, such as `list`.
     pub verb: &'static str,
-    /// The resource, as a role names it.
+    /// The resource name as written in an RBAC rule.
     pub resource: &'static str,
-    /// The namespace, or `*` for all.
+    /// The namespace of the request, or `*` for all namespaces.
     pub namespace: &'a str,
 }
 
 impl Asked<'_> {
-    /// Puts the error of a call into words.
+    /// Converts this request's error to [`Failure::Forbidden`] for 401 and 403, and to [`Failure::Api`] otherwise.
     #[must_use]
     pub fn failed(self, error: &kube::Error) -> Failure {
         let namespace = self.namespace.to_owned();
@@ -203,7 +203,7 @@ impl Asked<'_> {
     }
 }
 
-/// The error without the names of types around it.
+/// Returns a readable message for a kube error: the API server's own message if there is one, or else the error chain.
 #[must_use]
 pub fn words(error: &kube::Error) -> String {
     if let kube::Error::Api(status) = error {
@@ -212,7 +212,7 @@ pub fn words(error: &kube::Error) -> String {
     chain(error)
 }
 
-/// An error and what is behind it, each thing once.
+/// Joins the messages of an error and its sources, skipping those that are already included.
 #[must_use]
 pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();

@@ -1,4 +1,4 @@
-//! Connections to ports of pods, through the API server.
+//! Port-forwarding to pods through the API server.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
@@ -7,13 +7,13 @@ use tokio::io::DuplexStream;
 
 use crate::failure::{Asked, Failure};
 
-/// What a port-forward is, as roles name it.
+/// The RBAC resource name for port-forwarding.
 const RESOURCE: &str = "pods/portforward";
 
-/// A connection to a port of a pod; it ends when this is dropped.
+/// A port-forward connection to a pod. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct Forwarded {
-    /// What is written comes out in the pod, from its own loopback address.
+    /// The byte stream to the pod's port. The pod sees the connection as coming from its loopback address.
     pub stream: DuplexStream,
     _task: AbortOnDrop,
 }
@@ -32,8 +32,8 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// What a person lacks who may not connect to ports of pods. Which of the verbs the API server asks for depends on
-/// its version, and it does not say.
+/// Builds the error for a user who may not port-forward. It names both `get` and `create`, because the required verb
+/// depends on the Kubernetes version and the API server does not report it.
 #[must_use]
 pub fn forbidden(namespace: &str) -> Failure {
     Failure::Forbidden {
@@ -44,11 +44,11 @@ pub fn forbidden(namespace: &str) -> Failure {
     }
 }
 
-/// Connects to a port of a pod.
+/// Opens a port-forward to `port` of `pod`.
 ///
 /// # Errors
-/// When the API server refuses it or cannot reach the pod. That nobody listens shows only when the
-/// connection is used: it ends.
+/// Fails if the API server denies the request or cannot reach the pod. If nothing listens on the port, this call still
+/// succeeds, and the stream closes when it is used.
 pub async fn connect(
     client: &Client,
     namespace: &str,

@@ -1,11 +1,12 @@
-//! `kubectl quorate`: looks at ensembles, transfers the leadership, restarts servers, opens a shell.
+//! The `kubectl quorate` plugin: shows the status of ensembles, runs operations such as leadership transfers and
+//! restarts, and opens a ZooKeeper shell.
 //!
 //! ```text
 //! arguments --> cluster (objects) ---+
 //!               admin (servers) -----+--> view --> tree, advice --> text
 //! ```
-//! Only `cluster`, `admin`, `forward`, `exec` and the commands themselves talk to the outside; what is shown
-//! follows from a view, and is made by functions without any other input.
+//! I/O is confined to `cluster`, `admin`, `forward`, `exec`, `operators` and the commands with their helpers. The
+//! status output is a pure function of a `View`.
 
 pub mod admin;
 pub mod advice;

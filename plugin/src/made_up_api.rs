@@ -1,4 +1,4 @@
-//! A made-up API server: a function from requests to answers, in the process of the test.
+//! An in-process mock of the Kubernetes API server for tests, backed by a closure from request to response.
 
 use http_body_util::Full;
 use hyper::body::Bytes;
@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 
-/// An object, or the status code of a refusal.
+/// A mock response: a JSON object, or an HTTP error code.
 pub(crate) type Answer = Result<Value, u16>;
 
-/// A list of these objects.
+/// Builds a Kubernetes list response that contains `items`.
 pub(crate) fn list(items: Vec<Value>) -> Answer {
     Ok(json!({ "metadata": {}, "items": items }))
 }
 
-/// A cluster that answers by method and path, with the namespace shop.
+/// Returns a `Cluster` in namespace `shop` whose requests are handled by `answer(method, path)`.
 pub(crate) fn cluster(answer: impl Fn(&str, &str) -> Answer + Send + Sync + 'static) -> Cluster {
     let service = tower::service_fn(move |request: Request<Body>| {
         let answer = answer(request.method().as_str(), request.uri().path());

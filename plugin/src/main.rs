@@ -1,4 +1,4 @@
-//! The binary `kubectl-quorate`: arguments, then the library.
+//! Entry point of `kubectl-quorate`: parses the arguments and dispatches to the subcommand.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{backup, events, migrate, recover, restart, restore, status, transfer, zk};
 
-/// Exit code when what was asked for was not done.
+/// Exit code of a failed command.
 const FAILED: u8 = 1;
 
 fn main() -> ExitCode {
@@ -38,7 +38,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster, asked)),
         Command::Migrate(asked) => runtime.block_on(migrate::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),
-        // The shell waits for lines on this thread, while the runtime forwards its connections.
+        // The shell blocks this thread to read input, while the runtime's workers forward its connections.
         Command::Zk(asked) => {
             let words = runtime.block_on(zk::prepare(&cluster, asked))?;
             Ok(quorate_cli::run(words))

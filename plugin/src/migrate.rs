@@ -1,4 +1,4 @@
-//! `kubectl quorate migrate`: shows what a switch would do, asks the operator for it, and follows it.
+//! `kubectl quorate migrate`: previews a migration stage, requests it from the operator, and prints its progress.
 
 mod inspect;
 mod plan;
@@ -25,10 +25,11 @@ use crate::wait::Wait;
 
 const SETS: &str = "statefulsets.apps";
 
-/// Shows the migration, and takes it to the stage that is asked for after a yes; returns the exit code.
+/// Runs `kubectl quorate migrate` or `migrate plan`, and returns the exit code. Unless `--yes` is given, the user must
+/// confirm a preview before the migration stage is changed.
 ///
 /// # Errors
-/// When there is no migration, something is in its way, the person did not agree, or it takes too long.
+/// Fails if there is no migration, the migration is blocked, the user declines, or the wait times out.
 pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
     match &asked.stateful_set {
         None => advance(cluster, asked).await,
@@ -61,12 +62,13 @@ async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
         ..Installation::default()
     });
     let pauses = old.as_ref().map(plan::pauses).unwrap_or_default();
-    // This command gives the permission itself.
+    // Ignore the blocker about the missing migrate-to annotation: this command sets the annotation itself.
     let blockers = status.blockers.iter();
     let blockers = blockers.filter(|blocker| !blocker.contains(MIGRATE_TO_ANNOTATION));
     let blockers: Vec<String> = blockers.map(|blocker| clean(blocker)).collect();
     anstream::print!("{}", preview(set, status, stage, &pauses, &blockers));
-    // A migration that has begun may be on hold, and must be able to go on or back.
+    // Blockers only prevent the start of the switch. A migration in progress may be stalled by them, and the user must
+    // still be able to continue or roll back.
     let begins = stage != MigrationStage::Follow && status.state == MigrationState::Following;
     if begins && !blockers.is_empty() {
         return Err(Failure::Migration("the switch cannot begin".to_owned()));
@@ -105,7 +107,7 @@ async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
     }
 }
 
-/// The old StatefulSet and how far the migration is; or why there is nothing to do.
+/// Returns the name of the old StatefulSet and the migration status, or an error message if no migration is active.
 fn migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), String> {
     let name = object.name_any();
     let from = object.spec.bootstrap.as_ref();
@@ -177,7 +179,7 @@ fn preview(
     })
 }
 
-/// What is said when the stage is reached, or else how far it is.
+/// Returns `Ok` with the final message once the migration has reached `stage`, or else `Err` with a progress message.
 fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String> {
     let status = object.status.as_ref();
     let status = status.filter(|status| status.observed_generation == object.metadata.generation);

@@ -1,26 +1,26 @@
-//! Names of an ensemble's pods, and the ids of the servers in them. Pure.
+//! Parses the names of an ensemble's pods into server ids and observer zones. Does no I/O.
 
 use quorate_crd::ZkEnsemble;
 
-/// Which servers of an ensemble there can be.
+/// Recognizes the names of one ensemble's pods and StatefulSets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Names {
     ensemble: String,
-    /// Zones with observers, and the id of the observer in the pod with ordinal 0.
+    /// Each observer zone with the server id of its pod 0, or `None` if the operator has not assigned ids yet.
     zones: Vec<(String, Option<u8>)>,
 }
 
-/// What the name of a pod says.
+/// The server id and observer zone derived from a pod name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// Id of the server; `None` where the operator has not given the zone its ids yet.
+    /// The server id; `None` if the operator has not yet assigned ids to the observer's zone.
     pub id: Option<u8>,
     /// Zone of an observer; `None` for voters.
     pub zone: Option<String>,
 }
 
 impl Names {
-    /// The names of this ensemble.
+    /// Collects the ensemble's name and its observer zones from the spec and status.
     #[must_use]
     pub fn of(object: &ZkEnsemble) -> Self {
         let status = object.status.as_ref();
@@ -42,7 +42,7 @@ impl Names {
         }
     }
 
-    /// Reads the name of a pod; `None` when it is none of this ensemble.
+    /// Parses a pod name. Returns `None` if the pod is not a voter or observer of this ensemble.
     #[must_use]
     pub fn read(&self, pod: &str) -> Option<Named> {
         let rest = pod.strip_prefix(self.ensemble.as_str())?;
@@ -63,14 +63,14 @@ impl Names {
         })
     }
 
-    /// Whether it is the name of a StatefulSet of this ensemble.
+    /// Whether `set` is the name of one of this ensemble's voter or observer StatefulSets.
     #[must_use]
     pub fn has_set(&self, set: &str) -> bool {
         self.read(&format!("{set}-0")).is_some()
     }
 }
 
-/// Reads an ordinal as a StatefulSet writes it.
+/// Parses the ordinal suffix of a StatefulSet pod name. Accepts digits only, without a sign.
 fn ordinal(text: &str) -> Option<u8> {
     let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     digits.then(|| text.parse().ok()).flatten()
@@ -115,7 +115,7 @@ mod tests {
             "orders-voter-x",
             "orders-voter-+1",
             "orders-observer-b-0",
-            // A voter of the ensemble orders-observer-a.
+            // A voter of a different ensemble, named `orders-observer-a`.
             "orders-observer-a-voter-0",
             "invoices-voter-0",
             "orders",

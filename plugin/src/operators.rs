@@ -1,4 +1,4 @@
-//! Whether an operator works: the one that does renews its Lease every few seconds.
+//! Detects whether an operator is active, by checking that its leader-election Lease is being renewed.
 
 use std::time::Duration;
 
@@ -11,41 +11,42 @@ use kube::api::{Api, ListParams};
 
 use crate::cluster::Cluster;
 
-/// Finds the operators, as the chart labels them.
+/// Label selector for the operator Deployments that the Helm chart creates.
 pub const SELECTOR: &str = "app.kubernetes.io/name=quorate-operator";
 
-/// Deployments that are looked at, at most.
+/// Maximum number of operator Deployments that are checked.
 const OPERATORS_MAX: u32 = 100;
 
-/// How long a Lease stands for its holder where it does not say so.
+/// Lease duration to assume if the Lease has no `leaseDurationSeconds`.
 const LASTS: SignedDuration = SignedDuration::from_secs(15);
 
-/// Looks at a Lease that seems old, because the clocks of two machines differ: whether it is renewed tells.
+/// Number of times to read a Lease that appears expired. The cause may be clock skew, so a changing `renewTime` also
+/// counts as active.
 const LOOKS: u32 = 4;
 
-/// Between two of them: an operator that works renews every two seconds.
+/// Delay between two reads of a Lease. An active operator renews it every two seconds.
 const INTERVAL: Duration = Duration::from_millis(1_500);
 
-/// The operators of a cluster; `None` where the person may not look for them.
+/// The operator Deployments in the cluster; `None` if they could not be listed, for example for lack of permission.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Operators(Option<Vec<Operator>>);
 
-/// The operators of one release.
+/// One operator Deployment and the result of its liveness check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Operator {
     namespace: String,
     name: String,
     lease: String,
-    /// The namespaces that they work in; all if it is empty.
+    /// The namespaces that the operator manages; empty means all.
     scope: Vec<String>,
-    /// Whether any of their pods is available.
+    /// Whether the Deployment has at least one available pod.
     available: bool,
-    /// Why none of them works.
+    /// The reason why no replica is active; `None` if one is, or if that is unknown.
     trouble: Option<String>,
 }
 
 impl Operators {
-    /// Why no operator works for the ensembles of a namespace; `None` where one does, or where that is not known.
+    /// Explains why no operator is active for `namespace`. Returns `None` if one is active, or if that is unknown.
     #[must_use]
     pub fn absence(&self, namespace: &str) -> Option<String> {
         let all = self.0.as_ref()?;
@@ -61,7 +62,7 @@ impl Operators {
     }
 }
 
-/// Looks for operators, and whether they work.
+/// Lists the operator Deployments and checks whether each has an active replica.
 pub async fn look(cluster: &Cluster) -> Operators {
     look_with_interval(cluster, INTERVAL).await
 }
@@ -103,7 +104,8 @@ impl Operator {
     }
 }
 
-/// Why none of these operators works.
+/// Explains why no replica of `operator` is active. Returns `None` if its Lease is being renewed, or if the Lease is
+/// unreadable but a pod is available.
 async fn trouble(cluster: &Cluster, operator: &Operator, interval: Duration) -> Option<String> {
     let (name, namespace) = (&operator.name, &operator.namespace);
     let no_pod = format!("no pod of the Deployment {name} in {namespace} is available");
@@ -143,7 +145,7 @@ fn renewed(lease: &Lease) -> Option<Timestamp> {
     Some(lease.spec.as_ref()?.renew_time.as_ref()?.0)
 }
 
-/// Whether somebody holds it, by the clock of this machine.
+/// Whether the Lease has a holder and has not expired according to the local clock.
 fn is_fresh(lease: &Lease, now: Timestamp) -> bool {
     let spec = lease.spec.as_ref();
     let held = spec.and_then(|spec| spec.holder_identity.as_deref());
@@ -184,7 +186,7 @@ mod tests {
         })
     }
 
-    /// Why no operator works for the namespace shop, where these Deployments and this Lease are.
+    /// Returns `inactive_reason` for namespace `shop`, against a mock API server with the given Deployments and Lease.
     async fn absence(
         deployments: Answer,
         lease: impl Fn() -> Answer + Send + Sync + 'static,
@@ -209,7 +211,7 @@ mod tests {
     #[tokio::test]
     async fn an_operator_that_renews_its_lease_works_whatever_the_clocks_say() {
         assert_eq!(absence(one(1, ""), || Ok(lease(ago(3)))).await, None);
-        // Another time at each look, and all of them an hour ago.
+        // Simulates clock skew: `renewTime` is always an hour old, but advances with every read.
         assert_eq!(absence(one(1, ""), || Ok(lease(ago(3600)))).await, None);
     }
 

@@ -1,13 +1,13 @@
-//! What Kubernetes says of a pod, in words. Pure.
+//! Extracts readiness, restart count and failure reasons from a pod's status. Does no I/O.
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
 use crate::text::clean;
 
-/// Name of the container with the server: others may stand before it.
+/// Name of the server's container. It is not necessarily the first one in the pod.
 const SERVER: &str = "quorate";
 
-/// Whether the pod is ready.
+/// Whether the pod has condition `Ready` and is not being deleted.
 #[must_use]
 pub fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|s| s.conditions.as_deref());
@@ -18,21 +18,22 @@ pub fn is_ready(pod: &Pod) -> bool {
             .any(|c| c.type_ == "Ready" && c.status == "True")
 }
 
-/// Whether its container runs, so that its server may answer.
+/// Whether the pod's server container is running, so that it can be queried.
 #[must_use]
 pub fn runs(pod: &Pod) -> bool {
     let state = container(pod).and_then(|container| container.state.as_ref());
     state.is_some_and(|state| state.running.is_some())
 }
 
-/// How often its container was started again.
+/// Returns the restart count of the pod's server container.
 #[must_use]
 pub fn restarts(pod: &Pod) -> u32 {
     let count = container(pod).map_or(0, |container| container.restart_count);
     u32::try_from(count).unwrap_or(0)
 }
 
-/// What keeps it from running; `None` when nothing does.
+/// Explains why the pod is not running: it is terminating, crashing, waiting or unschedulable. `None` if none of these
+/// applies.
 #[must_use]
 pub fn trouble(pod: &Pod) -> Option<String> {
     if pod.metadata.deletion_timestamp.is_some() {

@@ -1,4 +1,4 @@
-//! Which proxy leads to the API server: chosen as kubectl does it. Pure.
+//! Selects the proxy for the API server by the same rules as kubectl. Does no I/O.
 
 use std::net::IpAddr;
 
@@ -6,10 +6,10 @@ use hyper::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use kube::config::Kubeconfig;
 
-/// Variables with the addresses that no proxy is for.
+/// Environment variables that list the hosts to reach without a proxy.
 const NONE_FOR: [&str; 2] = ["NO_PROXY", "no_proxy"];
 
-/// The proxy that a kubeconfig has for the cluster of a context, or of its current one.
+/// Returns the kubeconfig's `proxy-url` for the cluster of `context`, or of the current context if that is `None`.
 #[must_use]
 pub fn named(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
     let wanted = context.or(file.current_context.as_deref())?;
@@ -20,11 +20,11 @@ pub fn named(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
     url.filter(|url| !url.is_empty())
 }
 
-/// The proxy for this server: the one that the kubeconfig names, whatever the environment says, or that of the
-/// environment, where `NO_PROXY` has a say and servers on this machine need none.
+/// Selects the proxy for `server`. The kubeconfig's proxy (`configured`) always wins. Otherwise `HTTPS_PROXY` or
+/// `HTTP_PROXY` applies, except for loopback addresses and hosts in `NO_PROXY`.
 ///
 /// # Errors
-/// When it cannot be read, in words.
+/// Fails if the proxy URL cannot be parsed.
 pub fn choose(
     server: &Uri,
     named: Option<String>,
@@ -34,12 +34,12 @@ pub fn choose(
         return Ok(None);
     };
     let whole = match url.split_once("://") {
-        // Names are looked up by the proxy in either case.
+        // The client lets a SOCKS5 proxy resolve host names anyway, so `socks5h` is equivalent to `socks5`.
         Some(("socks5h", rest)) => format!("socks5://{rest}"),
         Some(_) => url.clone(),
         None => format!("http://{url}"),
     };
-    // The URL may have a password, and is not repeated.
+    // Keep the URL out of the error message: it may contain a password.
     let parsed = whole
         .parse()
         .map_err(|error| format!("cannot read the address of the proxy: {error}"));
@@ -64,23 +64,23 @@ fn of_environment(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Op
     let none_for = first(NONE_FOR).unwrap_or_default();
     let entries = none_for.split(',').filter_map(|entry| host_of(entry, port));
     let entries = entries.collect::<Vec<_>>().join(",");
-    // Only whether there is to be a proxy is asked here.
+    // The matcher only evaluates `NO_PROXY`, so its proxy URL is a placeholder.
     let matcher = Matcher::builder().all("http://proxy").no(entries).build();
     matcher.intercept(server).map(|_| proxy)
 }
 
-/// Whether it is this machine.
+/// Whether `host` is `localhost` or a loopback address.
 fn is_here(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let address: Option<IpAddr> = bare.parse().ok();
     host.eq_ignore_ascii_case("localhost") || address.is_some_and(|address| address.is_loopback())
 }
 
-/// The host or network of an entry of `NO_PROXY`; `None` where the entry is for another port.
+/// Returns the host or network of a `NO_PROXY` entry, or `None` if the entry names a different port.
 fn host_of(entry: &str, port: u16) -> Option<&str> {
     let entry = entry.trim();
     let (host, for_port) = match entry.rsplit_once(':') {
-        // An IPv6 address has colons of its own.
+        // An IPv6 address contains colons, so it can have a port only if it is in brackets.
         Some((host, tail)) if !host.contains(':') || host.ends_with(']') => {
             (host, tail.parse().ok())
         }
@@ -100,7 +100,7 @@ mod tests {
 
     const SERVER: &str = "https://api.example:6443";
 
-    /// The proxy for a server with these variables.
+    /// Runs `choose` with the given kubeconfig proxy and environment variables.
     fn chosen(server: &str, named: Option<&str>, variables: &[(&str, &str)]) -> Option<String> {
         let server = server.parse().unwrap();
         let variable = |name: &str| {

@@ -1,4 +1,5 @@
-//! `kubectl quorate recover`: after the loss of a quorum, has the ensemble continue from the server that has most.
+//! `kubectl quorate recover`: after the loss of a quorum, makes the ensemble continue from one voter, by default the
+//! one with the newest data.
 
 mod left;
 
@@ -20,10 +21,12 @@ use crate::text::clean;
 use crate::view::{Answer, assemble};
 use crate::wait::Wait;
 
-/// Shows what is left, and asks the operator to continue from it after a deliberate yes; returns the exit code.
+/// Prints the surviving data, asks for confirmation, requests the recovery from the operator and waits for it. Returns
+/// the exit code.
 ///
 /// # Errors
-/// When there is a leader, no server has data, the person did not agree, the operator refuses, or it takes too long.
+/// Fails if the ensemble has a leader, no voter has data, the user declines, the operator refuses, or the wait times
+/// out.
 pub async fn run(cluster: &Cluster, asked: &Recover) -> Result<u8, Failure> {
     let name = &asked.name;
     let object = cluster.ensemble(name).await?;
@@ -68,7 +71,7 @@ fn no_zxid(zxid: &str) -> String {
     format!("{zxid:?} is not a zxid; write it as the table shows it, such as 0x500000012")
 }
 
-/// Waits until the operator has decided, and there is a leader.
+/// Waits until the operator has accepted the recovery request and the ensemble has a leader.
 async fn follow(
     cluster: &Cluster,
     name: &str,
@@ -95,14 +98,14 @@ async fn follow(
     }
 }
 
-/// How far it is.
+/// State of a recovery request, derived from the ensemble's status.
 #[derive(Debug, PartialEq, Eq)]
 enum Progress {
-    /// The operator said no, and why.
+    /// The operator refused the request, for the given reason.
     Refused(String),
-    /// There is a leader.
+    /// The ensemble has a leader again. Holds the final message.
     Done(String),
-    /// What is awaited.
+    /// The recovery is still pending. Holds a progress message.
     Goes(String),
 }
 

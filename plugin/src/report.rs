@@ -1,4 +1,4 @@
-//! What a server says about itself.
+//! The status that a server reports on its admin port.
 
-/// The status of a server of a `ZkEnsemble`.
+/// The `/v1/status` response of a server, with `u8` server ids as the operator assigns them.
 pub type Report = quorate_admin::status::StatusPage<u8>;

@@ -1,4 +1,4 @@
-//! `kubectl quorate restart`: asks the operator to restart all servers, and follows it.
+//! `kubectl quorate restart`: requests a rolling restart from the operator, and optionally prints its progress.
 
 use std::time::Duration;
 
@@ -14,11 +14,10 @@ use crate::pods;
 use crate::text::clean;
 use crate::wait::Wait;
 
-/// Asks for the restarts; returns the exit code.
+/// Requests a rolling restart by annotating the ensemble, and returns the exit code.
 ///
 /// # Errors
-/// When the ensemble is not there, is suspended, the API server refuses, or with `--watch` it takes too
-/// long.
+/// Fails if the ensemble does not exist or is suspended, an API request fails, or `--watch` times out.
 pub async fn run(cluster: &Cluster, asked: &Restart) -> Result<u8, Failure> {
     let name = &asked.name;
     let object = cluster.ensemble(name).await?;
@@ -50,16 +49,17 @@ async fn follow(cluster: &Cluster, name: &str, within: Duration) -> Result<(), F
     }
 }
 
-/// How far the restarts are.
+/// Progress of a rolling restart.
 #[derive(Debug, PartialEq, Eq)]
 enum Progress {
-    /// All servers have been restarted and serve.
+    /// All servers have been restarted and are ready.
     Done,
-    /// What is done, and what is left.
+    /// The restart is still in progress. Holds a progress message.
     Goes(String),
 }
 
-/// Pods carry the annotation that they were made with; the operator is done when it rests.
+/// Counts a pod as restarted if it is ready and has the ensemble's current restarted-at annotation. The restart is done
+/// when that holds for all pods, the ensemble is ready, and the operator has no operation in progress.
 fn progress(object: &ZkEnsemble, pods: &[Pod]) -> Progress {
     let wanted = object.annotations().get(RESTARTED_AT_ANNOTATION);
     let made = |pod: &&Pod| pod.annotations().get(RESTARTED_AT_ANNOTATION) == wanted;

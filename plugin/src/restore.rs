@@ -1,4 +1,4 @@
-//! `kubectl quorate restore`: brings a subtree back from the backup.
+//! `kubectl quorate restore`: restores a subtree from the backup into the running ensemble.
 
 use crate::agent::Agent;
 use crate::arguments::Restore;
@@ -6,13 +6,13 @@ use crate::cluster::Cluster;
 use crate::confirm;
 use crate::failure::Failure;
 
-/// The options of the agent that a restore needs, too.
+/// Options that are copied from the backup agent's command line to `quorate restore`.
 const SHARED_OPTIONS: [&str; 3] = ["--data-dir", "--admin", "--key-file"];
 
-/// Shows what would change, and restores after a deliberate yes; returns the exit code.
+/// Previews the restore, asks for confirmation and then performs it. Returns the exit code.
 ///
 /// # Errors
-/// When the ensemble has no backup, the person did not agree, or the restore fails.
+/// Fails if the ensemble has no backup, the user declines, or the restore fails.
 pub async fn run(cluster: &Cluster, asked: &Restore) -> Result<u8, Failure> {
     let agent = Agent::up_to_date(cluster, &asked.name).await?;
     let mut command = command(&agent, asked);
@@ -30,7 +30,7 @@ pub async fn run(cluster: &Cluster, asked: &Restore) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The command for the preview.
+/// Builds the `quorate restore` command line without `--yes`, so that it only prints a preview.
 fn command(agent: &Agent, asked: &Restore) -> Vec<String> {
     let mut command = agent.command(&["restore"], &SHARED_OPTIONS);
     command.push(format!("--path={}", asked.path));

@@ -1,4 +1,4 @@
-//! `kubectl quorate status`: looks at ensembles and shows them.
+//! `kubectl quorate status`: collects the state of ensembles and prints it as a tree or as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
@@ -19,22 +19,24 @@ use crate::pods;
 use crate::tree;
 use crate::view::{Answer, Looked, View, assemble};
 
-/// How a server's silence begins where the person may not ask it.
+/// Prefix of the error from `admin::status` when the user may not port-forward. Must match the message of
+/// `Failure::Forbidden`.
 const NOT_ALLOWED: &str = "permission denied";
 
-/// One ensemble for programs.
+/// One ensemble in the output of `--output json`.
 #[derive(Serialize)]
 struct Summary {
     #[serde(flatten)]
     view: View,
-    /// What to do next.
+    /// Suggested next steps for the user, most urgent first.
     next: Vec<String>,
 }
 
-/// Shows one ensemble, or all; returns the exit code.
+/// Prints the status of one ensemble or of all ensembles, and returns the exit code.
 ///
 /// # Errors
-/// When an ensemble is not there, or the API server refuses. A server that does not answer is shown so.
+/// Fails if the ensemble does not exist or an API request fails. An unreachable server is shown in the output and is
+/// not an error.
 pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
     let objects = match &asked.name {
         Some(name) => vec![cluster.ensemble(name).await?],
@@ -81,10 +83,10 @@ pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Looks at an ensemble and asks its servers, all at the same time.
+/// Lists the ensemble's pods, then concurrently fetches each running server's status and the zones of the nodes.
 ///
 /// # Errors
-/// When the API server refuses to list its pods.
+/// Fails if the pods cannot be listed.
 pub async fn look(cluster: &Cluster, object: ZkEnsemble) -> Result<Looked, Failure> {
     let namespace = object.namespace().unwrap_or_default();
     let pods = cluster.pods(&namespace, &object.name_any()).await?;
@@ -131,7 +133,7 @@ pub async fn look(cluster: &Cluster, object: ZkEnsemble) -> Result<Looked, Failu
     })
 }
 
-/// Columns of the terminal; `None` where it is none.
+/// Returns the width of the terminal in columns, or `None` if stdout is not a terminal.
 fn terminal_width() -> Option<usize> {
     let stdout = std::io::stdout();
     if !stdout.is_terminal() {

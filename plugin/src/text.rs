@@ -1,12 +1,13 @@
-//! Text for terminals: no control characters from outside, lines of a width. Pure.
+//! Helpers for terminal output: sanitizing untrusted text, wrapping, padding and truncating.
 
-/// Longest text of one source that is shown, characters.
+/// Maximum number of characters that `sanitize` keeps of a string.
 const SHOWN_LEN_MAX: usize = 2_000;
 
-/// Narrowest width that lines are fitted to: below it nothing can be read anyway.
+/// Minimum width to which output is wrapped. Anything narrower would be unreadable.
 pub const WIDTH_MIN: usize = 60;
 
-/// The text without control characters, which could rewrite what else is on the terminal.
+/// Replaces control characters with spaces, so that untrusted text cannot manipulate the terminal, and truncates very
+/// long text.
 #[must_use]
 pub fn clean(text: &str) -> String {
     text.chars()
@@ -15,7 +16,7 @@ pub fn clean(text: &str) -> String {
         .collect()
 }
 
-/// Breaks a text into lines between words; a longer word has a line of its own.
+/// Word-wraps `text` to `width` columns. A word longer than `width` gets its own line and is not split.
 #[must_use]
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
@@ -35,14 +36,14 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// The text in a column of this width.
+/// Pads `text` with trailing spaces to `width` columns.
 #[must_use]
 pub fn pad(text: &str, width: usize) -> String {
     let missing = width.saturating_sub(len(text));
     format!("{text}{}", " ".repeat(missing))
 }
 
-/// The text, cut to this width with an ellipsis.
+/// Truncates `text` to `width` columns, ending it with an ellipsis if it was shortened.
 #[must_use]
 pub fn cut(text: &str, width: usize) -> String {
     if len(text) <= width {
@@ -52,7 +53,8 @@ pub fn cut(text: &str, width: usize) -> String {
     kept.chain(['…']).collect()
 }
 
-/// Characters: names of Kubernetes and words of ours are one column each.
+/// Returns the display width of `text`, assuming one column per character. That holds for Kubernetes names and the
+/// plugin's own messages.
 #[must_use]
 pub fn len(text: &str) -> usize {
     text.chars().count()

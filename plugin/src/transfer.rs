@@ -1,4 +1,4 @@
-//! `kubectl quorate transfer`: has the leader transfer the leadership.
+//! `kubectl quorate transfer`: asks the current leader to transfer the leadership to another voter.
 
 use quorate_crd::ZkEnsemble;
 
@@ -10,10 +10,11 @@ use crate::forward;
 use crate::status::look;
 use crate::view::{Answer, Member, Role, View, assemble};
 
-/// Transfers the leadership and tells who leads; returns the exit code.
+/// Transfers the leadership, prints the new leader, and returns the exit code.
 ///
 /// # Errors
-/// When the person may not ask the servers, nobody leads, the wanted leader is no voter, or the leader refuses.
+/// Fails if the user may not port-forward to the servers, there is no leader, the target is not a voter, or the leader
+/// refuses.
 pub async fn run(cluster: &Cluster, asked: &Transfer) -> Result<u8, Failure> {
     let object: ZkEnsemble = cluster.ensemble(&asked.name).await?;
     let looked = look(cluster, object).await?;
@@ -41,7 +42,7 @@ pub async fn run(cluster: &Cluster, asked: &Transfer) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The member that leads and answers.
+/// Returns the member that itself reported being the leader.
 fn leader(view: &View) -> Result<&Member, Failure> {
     let leads = |member: &&Member| member.role == Role::Leader && member.zxid.is_some();
     view.members.iter().find(leads).ok_or_else(|| {
@@ -63,7 +64,7 @@ fn leader(view: &View) -> Result<&Member, Failure> {
     })
 }
 
-/// The id of the voter that is meant by its id or by its pod's name.
+/// Resolves `--to`, a server id or pod name, to the id of a voter.
 fn target(view: &View, to: &str) -> Result<u8, Failure> {
     let voters = view.members.iter().filter(|member| member.votes);
     let meant =

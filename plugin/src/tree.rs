@@ -1,4 +1,5 @@
-//! A view as text: a tree of zones and members, the conditions, what is done and what is to do. Pure.
+//! Renders a `View` as text: a tree of zones and members, the conditions, the current operation and the next steps.
+//! Does no I/O.
 
 mod table;
 #[cfg(test)]
@@ -20,13 +21,13 @@ const BAD: Style = AnsiColor::Red.on_default();
 const UNSURE: Style = AnsiColor::Yellow.on_default();
 const QUIET: Style = Style::new().dimmed();
 
-/// A message that had fewer columns beside its condition stands below it.
+/// Minimum number of columns for a message next to its condition. With less room, the message goes on the lines below.
 const MESSAGE_WIDTH_MIN: usize = 40;
 
-/// Lines are not broken for whoever is no terminal.
+/// Width that disables wrapping, used when stdout is not a terminal.
 const WIDTH_UNBOUNDED: usize = usize::MAX;
 
-/// Draws an ensemble, with styles; `width` is that of the terminal, if it is one.
+/// Renders an ensemble with ANSI styles. `width` is the terminal's width, or `None` to disable wrapping.
 #[must_use]
 pub fn draw(view: &View, width: Option<usize>) -> String {
     let width = width.map_or(WIDTH_UNBOUNDED, |width| width.max(WIDTH_MIN));
@@ -44,7 +45,7 @@ pub fn draw(view: &View, width: Option<usize>) -> String {
     out.0
 }
 
-/// Text, line by line.
+/// An output buffer that trims trailing whitespace from each line.
 #[derive(Debug, Default)]
 struct Lines(String);
 
@@ -60,7 +61,7 @@ fn paint(style: Style, text: impl Display) -> String {
     format!("{style}{text}{style:#}")
 }
 
-/// Members by zone; those of none that is known come last.
+/// Groups the members by zone, sorted by zone name. Members with an unknown zone come last.
 fn by_zone(view: &View) -> Vec<(String, Vec<&Member>)> {
     let mut zones: BTreeMap<(bool, &str), Vec<&Member>> = BTreeMap::new();
     for member in &view.members {
@@ -154,7 +155,8 @@ fn conditions(out: &mut Lines, view: &View, width: usize) {
     }
 }
 
-/// Whether a condition is as it should be.
+/// Chooses the color of a condition's status: green if healthy, yellow if unknown, red otherwise. `Progressing` has no
+/// color.
 fn style_of(condition: &Condition) -> Style {
     let good = match condition.kind.as_str() {
         condition_type::PROGRESSING => return Style::new(),
@@ -168,7 +170,7 @@ fn style_of(condition: &Condition) -> Style {
     }
 }
 
-/// What the operator does, and what it waits for.
+/// Describes the operator's current operation, or why it is idle.
 fn doing(view: &View) -> String {
     if let Some(why) = &view.no_operator {
         return format!("nothing, because no operator is active: {why}");
@@ -186,7 +188,7 @@ fn doing(view: &View) -> String {
     }
 }
 
-/// Where the backup is, and up to when it has everything.
+/// Describes the backup: its URL, the time up to which it has all writes, and its last verification.
 fn backup(backup: &Backup) -> String {
     let Backup {
         url,

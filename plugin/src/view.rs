@@ -1,4 +1,5 @@
-//! What is known of an ensemble, from its objects and from its servers. Pure.
+//! The data model of `kubectl quorate status`: an ensemble's state, merged from Kubernetes objects and server reports.
+//! Does no I/O.
 
 mod assemble;
 #[cfg(test)]
@@ -8,148 +9,149 @@ use serde::Serialize;
 
 pub use assemble::{Answer, Looked, assemble};
 
-/// An ensemble.
+/// The state of one ensemble, as shown by `kubectl quorate status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct View {
-    /// Its namespace.
+    /// Namespace of the ensemble.
     pub namespace: String,
-    /// Its name.
+    /// Name of the ensemble.
     pub name: String,
-    /// Whether the operator is suspended.
+    /// Whether `spec.suspend` is set, which stops the operator from changing the ensemble.
     pub suspended: bool,
-    /// Whether the operator has looked at the spec as it is now.
+    /// Whether the operator has reconciled the current generation of the spec.
     pub up_to_date: bool,
-    /// Voters that serve, and that are wanted.
+    /// Serving and desired numbers of voters.
     pub voters: Counts,
-    /// Observers that serve, and that are wanted; `None` where there are none.
+    /// Serving and desired numbers of observers; `None` if the spec has no observers.
     pub observers: Option<Counts>,
-    /// Id of the server that leads, as it says itself.
+    /// Server id of the leader, as the servers report it. Falls back to the ensemble's status if they cannot be queried
+    /// or an old server leads.
     pub leader: Option<u8>,
-    /// The pod of the ensemble that is being migrated, if that one leads.
+    /// During a migration, the pod of the old ZooKeeper server that is the leader, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub old_leader: Option<String>,
-    /// Its epoch.
+    /// The epoch that the leader reports.
     pub epoch: Option<u32>,
-    /// Version of the config in force, hexadecimal.
+    /// Version of the active membership configuration, in hexadecimal.
     pub config_version: Option<String>,
-    /// Whether a change of the members is under way.
+    /// Whether a reconfiguration has been proposed but not yet committed.
     pub config_proposed: bool,
-    /// Ids of the servers that vote.
+    /// Server ids of the voters in the active configuration.
     pub config_voters: Vec<u8>,
-    /// The backup, where there is one.
+    /// Status of the backup, if the ensemble has one.
     pub backup: Option<Backup>,
-    /// What the operator does.
+    /// The operator's operation in progress, if any.
     pub operation: Option<Doing>,
-    /// Why no operator works; `None` where one does, or where that is not known.
+    /// The reason why no operator is active; `None` if one is, or if that is unknown.
     pub no_operator: Option<String>,
-    /// The conditions of its status.
+    /// The conditions from the ensemble's status.
     pub conditions: Vec<Condition>,
-    /// Its servers: voters, then observers.
+    /// The ensemble's servers: voters first, then observers.
     pub members: Vec<Member>,
-    /// What could not be looked at, and why.
+    /// Warnings about information that could not be fetched, with the reasons.
     pub remarks: Vec<String>,
 }
 
-/// How many there are, of how many.
+/// Serving and desired numbers of servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
-    /// Those that serve.
+    /// Number of servers that are serving clients.
     pub serving: usize,
-    /// Those that are wanted.
+    /// Number of replicas in the spec.
     pub wanted: usize,
 }
 
-/// A backup, as the operator noted it.
+/// The state of the backup, as recorded in the ensemble's status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Backup {
-    /// Where it is.
+    /// Location of the backup.
     pub url: String,
-    /// All writes up to this time are in it.
+    /// The backup contains all writes up to this time.
     pub archived_until: Option<String>,
-    /// When it was last read back without a difference.
+    /// Time at which the backup was last verified by reading it back and replaying it.
     pub proven_at: Option<String>,
 }
 
-/// What the operator does.
+/// An operation that the operator is performing, from `status.operation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Doing {
-    /// The operation, e.g. `RollingUpdate`.
+    /// The type of the operation, such as `RollingUpdate`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// How far it is, or what it waits for.
+    /// The current step of the operation, or what it is waiting for.
     pub step: String,
 }
 
-/// A condition.
+/// A Kubernetes status condition of the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Condition {
-    /// Its type, e.g. `Ready`.
+    /// The condition type, such as `Ready`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// `True`, `False` or `Unknown`.
+    /// The condition status: `True`, `False` or `Unknown`.
     pub status: String,
-    /// Why, in a word.
+    /// Machine-readable reason for the condition's status, in CamelCase.
     pub reason: String,
-    /// Why, in words.
+    /// Human-readable explanation of the condition's status.
     pub message: String,
 }
 
-/// A server.
+/// The state of one server and its pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// Name of its pod.
+    /// Name of the server's pod.
     pub pod: String,
-    /// Whether the pod is there.
+    /// Whether the server's pod exists.
     pub has_pod: bool,
-    /// Its id.
+    /// The server id, if known.
     pub id: Option<u8>,
-    /// Whether it is among the observers of the spec.
+    /// Whether the pod belongs to one of the ensemble's observer StatefulSets.
     pub observer: bool,
-    /// Whether the ensemble counts its vote.
+    /// Whether the server is a voter in the active configuration.
     pub votes: bool,
-    /// The zone of its node.
+    /// The zone of the pod's node.
     pub zone: Option<String>,
-    /// Its node.
+    /// The Kubernetes node on which the pod is scheduled.
     pub node: Option<String>,
-    /// What it does.
+    /// The server's current role in the ensemble.
     pub role: Role,
-    /// Its last transaction.
+    /// The last zxid that the server has applied; `None` if it did not report its status.
     pub zxid: Option<String>,
-    /// How far it is behind the leader.
+    /// Replication lag behind the leader; `None` for the leader itself, or if unknown.
     pub lag: Option<Lag>,
-    /// Whether Kubernetes calls the pod ready.
+    /// Whether the pod is ready according to Kubernetes.
     pub ready: bool,
-    /// How often its container was started again.
+    /// Restart count of the server's container.
     pub restarts: u32,
-    /// Version of the server.
+    /// Software version that the server reports.
     pub version: Option<String>,
-    /// What is wrong with it.
+    /// Description of a problem with the pod, the server's data or the status request, if any.
     pub trouble: Option<String>,
 }
 
-/// What a server does.
+/// A server's current role in the ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It leads.
+    /// The server is the leader.
     Leader,
-    /// It follows and votes.
+    /// The server is a voting follower.
     Follower,
-    /// It follows without a vote.
+    /// The server is a non-voting observer.
     Observer,
-    /// It is being synchronized, or has no vote yet.
+    /// The server is synchronizing with the leader, or has not been made a voter yet.
     Joining,
-    /// It looks for a leader.
+    /// The server is in leader election.
     Looking,
-    /// It did not answer.
+    /// The server is down or did not respond.
     Away,
 }
 
 impl Role {
-    /// The word for it.
+    /// Returns the lowercase name of the role, as shown in the member table.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -162,24 +164,24 @@ impl Role {
         }
     }
 
-    /// Whether a server in this role takes part in the ensemble.
+    /// Whether the role is leader, follower or observer, the roles that serve clients.
     #[must_use]
     pub fn takes_part(self) -> bool {
         matches!(self, Self::Leader | Self::Follower | Self::Observer)
     }
 }
 
-/// How far a server is behind the leader.
+/// A server's replication lag behind the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Lag {
-    /// Transactions; `None` while it is in an older epoch.
+    /// Lag in transactions; `None` if the server is in a different epoch, where zxids cannot be subtracted.
     pub txns: Option<u64>,
-    /// Time, ms, where the leader tells it.
+    /// Lag in milliseconds, if the leader reports it.
     pub ms: Option<u64>,
 }
 
 impl View {
-    /// A condition by its type.
+    /// Returns the condition of type `kind`.
     #[must_use]
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         self.conditions
@@ -187,14 +189,14 @@ impl View {
             .find(|condition| condition.kind == kind)
     }
 
-    /// Voters that the ensemble counts and that take part.
+    /// Counts the voters of the active configuration that are currently leading or following.
     #[must_use]
     pub fn voters_present(&self) -> usize {
         let present = |member: &&Member| member.votes && member.role.takes_part();
         self.members.iter().filter(present).count()
     }
 
-    /// Voters that make a quorum.
+    /// Returns the number of voters needed for a quorum. Uses the spec's replica count if the configuration is unknown.
     #[must_use]
     pub fn quorum(&self) -> usize {
         let voters = if self.config_voters.is_empty() {

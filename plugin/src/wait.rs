@@ -1,4 +1,4 @@
-//! Waits for the operator, and prints each new state.
+//! Polling helper for commands that wait for the operator: prints progress messages and enforces a timeout.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::failure::Failure;
 
-/// Between two checks.
+/// Delay between two polls of the ensemble's status.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A wait with a time limit.
+/// State of a polling loop: its timeout and the last progress message printed.
 #[derive(Debug)]
 pub(crate) struct Wait<'a> {
     ensemble: &'a str,
@@ -28,7 +28,7 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Prints the state if it is new, and sleeps until the next check. Fails when the time is up.
+    /// Prints `state` if it has changed, then sleeps until the next poll. Fails if the timeout has expired.
     pub(crate) async fn pending(&mut self, state: String) -> Result<(), Failure> {
         if state != self.printed {
             anstream::println!("{state}");

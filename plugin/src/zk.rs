@@ -1,4 +1,4 @@
-//! `kubectl quorate zk`: the shell of `quorate cli`, on connections that are forwarded to ready pods.
+//! `kubectl quorate zk`: runs the `quorate cli` shell through a local proxy that port-forwards to ready pods.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -19,31 +19,31 @@ use crate::failure::Failure;
 use crate::forward::{self, Forwarded};
 use crate::pods;
 
-/// Port of the servers for clients without TLS.
+/// The servers' plaintext client port.
 const PLAIN_PORT: u16 = 2181;
 
-/// Port of the servers for clients with TLS.
+/// The servers' TLS client port.
 const TLS_PORT: u16 = 2281;
 
-/// Connections that are forwarded at the same time: the shell has one.
+/// Maximum number of concurrent connections through the local proxy. The shell needs only one.
 const CONNECTIONS_MAX: usize = 16;
 
-/// The way from the shell to the servers.
+/// A local TCP proxy that port-forwards each connection of the shell to a ready pod.
 #[derive(Clone)]
 struct Way {
     cluster: Cluster,
     ensemble: String,
     port: u16,
-    /// Counts connections, so that each goes to the next pod.
+    /// Round-robin counter that selects the pod for the next connection.
     turn: Arc<AtomicUsize>,
 }
 
-/// Listens on loopback, forwards what connects to ready pods of the ensemble, and returns the words for
-/// `quorate cli`.
+/// Starts a proxy on a loopback port that forwards to the ensemble's ready pods, and returns the arguments for `quorate
+/// cli`.
 ///
 /// # Errors
-/// When the ensemble is not there, has no pod that is ready, needs TLS or has none, or words are in the
-/// way.
+/// Fails if the ensemble does not exist, no ready pod is reachable, the TLS options do not match the ensemble, or the
+/// shell arguments are invalid.
 pub async fn prepare(cluster: &Cluster, asked: &Zk) -> Result<Vec<String>, Failure> {
     check_words(&asked.words)?;
     let object = cluster.ensemble(&asked.name).await?;
@@ -54,7 +54,8 @@ pub async fn prepare(cluster: &Cluster, asked: &Zk) -> Result<Vec<String>, Failu
         port,
         turn: Arc::default(),
     };
-    // What is not allowed should be said at once, and not by a shell that never connects.
+    // Try one connection now, so that a missing permission fails immediately instead of leaving a shell that never
+    // connects.
     drop(way.connect().await?);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let failed = |error| Failure::System("cannot listen on 127.0.0.1", error);
@@ -85,7 +86,7 @@ impl Way {
 
     async fn carry(&self, mut stream: TcpStream) {
         match self.connect().await {
-            // The shell tells that a connection broke, and connects again.
+            // Copy errors are ignored: the shell itself reports a broken connection and reconnects.
             Ok(mut forwarded) => {
                 let ended = copy_bidirectional(&mut stream, &mut forwarded.stream).await;
                 drop(ended);
@@ -94,7 +95,7 @@ impl Way {
         }
     }
 
-    /// Connects to the next pod that is ready, and to another one if that fails.
+    /// Port-forwards to the next ready pod in round-robin order, trying the other ready pods on failure.
     async fn connect(&self) -> Result<Forwarded, Failure> {
         let namespace = &self.cluster.namespace;
         let pods = self.cluster.pods(namespace, &self.ensemble).await?;
@@ -119,7 +120,7 @@ impl Way {
     }
 }
 
-/// Refuses options of the shell that say where to connect, and such as it does not know.
+/// Rejects shell options that are unknown, or that the plugin sets itself (`-server` and the TLS files).
 fn check_words(words: &[String]) -> Result<(), Failure> {
     const UNSET: &str = "unset";
     let parsed = Arguments::parse(words.to_vec(), Some(UNSET.to_owned()));
@@ -133,7 +134,7 @@ fn check_words(words: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The port for a client with TLS, or without.
+/// Returns the TLS or plaintext client port. Fails if the ensemble's client TLS mode does not allow the choice.
 fn port(object: &ZkEnsemble, tls: bool) -> Result<u16, Failure> {
     let settings = object.spec.tls.as_ref();
     let mode = settings.map_or(ClientTlsMode::Disabled, |settings| settings.client.mode);
@@ -157,9 +158,9 @@ fn port(object: &ZkEnsemble, tls: bool) -> Result<u16, Failure> {
     }
 }
 
-/// The words for `quorate cli`.
+/// Builds the arguments for `quorate cli`: the proxy's address, the TLS files, then the user's own arguments.
 fn words(address: SocketAddr, port: u16, asked: &Zk) -> Vec<String> {
-    // The certificate of the servers is for localhost, too.
+    // With TLS, connect by the name `localhost`, which the servers' certificate includes.
     let server = if port == TLS_PORT {
         format!("localhost:{}", address.port())
     } else {

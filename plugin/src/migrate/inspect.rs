@@ -1,4 +1,5 @@
-//! Reads the objects of an old installation, and asks one of its servers for its settings.
+//! Reads the Kubernetes objects of the ZooKeeper installation to migrate, and queries one of its servers with the
+//! four-letter word `conf`.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -23,15 +24,15 @@ const CONF_WITHIN: Duration = Duration::from_secs(10);
 const CONF_LEN_MAX: u64 = 16 << 10;
 const CLIENT_PORT: u16 = 2181;
 
-/// The input of a plan.
+/// The facts about the old installation from which the migration plan is built.
 #[derive(Default)]
 pub(super) struct Inspection {
     pub(super) installation: Installation,
-    /// The Services that select the old pods, or did before the switch.
+    /// Names of the Services that select the old pods, or that did so before the migration redirected them.
     pub(super) services: Vec<String>,
-    /// The data volume of the first pod. It may have grown beyond its template.
+    /// The data PVC of the first pod. It may have been expanded beyond the size in its claim template.
     pub(super) claim: Option<PersistentVolumeClaim>,
-    /// Why `conf` was not answered.
+    /// The error message, if the four-letter word `conf` failed.
     pub(super) conf_failure: Option<String>,
 }
 
@@ -108,7 +109,7 @@ pub(super) async fn inspect(cluster: &Cluster, name: &str) -> Result<Inspection,
     let pod: Option<Pod> = get(cluster, "pods", &format!("{name}-0")).await?;
     let all: Vec<Service> = list(cluster, "services").await?;
     let services = services_of(&set, pod.as_slice(), &all);
-    // A Service that selects the new pods by now names the same ensemble as the StatefulSet.
+    // A Service that was already redirected to the new pods has the same migrate-to annotation as the StatefulSet.
     let ensemble = set.annotations().get(MIGRATE_TO_ANNOTATION);
     let is_taken_over = |service: &Service| {
         let taken_by = service.annotations().get(MIGRATE_TO_ANNOTATION);

@@ -12,16 +12,16 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::text::clean;
 
-/// The longest name of an ensemble.
+/// Maximum length of an ensemble name.
 const NAME_LEN_MAX: usize = 30;
 
-/// The numbers of voters that can migrate while they run.
+/// Voter counts that support a live migration.
 const LIVE_SIZES: [usize; 3] = [3, 5, 7];
 
-/// A stopped StatefulSet no longer says how many claims it had.
+/// Number of servers to assume for a StatefulSet scaled to 0, which no longer shows how many PVCs it had.
 const VOTERS_MAX: usize = 7;
 
-/// The volume size for servers that had none.
+/// Volume size to use if the old servers have no PVCs.
 const DEFAULT_SIZE: &str = "10Gi";
 
 const NOT_LIVE: &str =
@@ -30,7 +30,7 @@ const NOT_LIVE: &str =
 const WITH_PAUSE: &str = "To migrate with a pause, stop all writers, check with srvr that all servers have the same Zxid, \
                           scale the StatefulSet to 0, and then apply the manifest.";
 
-/// The output of the command.
+/// The output of `migrate plan`: the manifests to apply, and the lines of the report.
 struct Plan {
     manifests: Vec<Value>,
     report: Vec<String>,
@@ -55,7 +55,7 @@ pub(super) async fn run(cluster: &Cluster, set: &str, name: Option<&str>) -> Res
     Ok(0)
 }
 
-/// One instruction for each owner of the StatefulSet.
+/// Returns instructions for pausing each owner of the old StatefulSet, such as a Helm release, before the switch.
 pub(super) fn pauses(old: &Installation) -> Vec<String> {
     let namespace = old.set.namespace().unwrap_or_default();
     let owners = old.owners().into_iter();
@@ -70,7 +70,7 @@ pub(super) fn pauses(old: &Installation) -> Vec<String> {
         .collect()
 }
 
-/// The last step of a migration, as lines for a shell.
+/// Returns the shell commands that remove the old servers after the migration, preceded by a comment line.
 pub(super) fn retirement(old: &Installation, servers: usize, services: &[String]) -> Vec<String> {
     let heading =
         "# After the migration has finished, retire the old servers, in this order:".to_owned();
@@ -112,7 +112,7 @@ fn voters(inspection: &Inspection, settings: &Settings, replicas: usize) -> Valu
     json!(voters)
 }
 
-/// `bootstrap` for a migration with a pause, or why there is none.
+/// Builds `spec.bootstrap` for an offline migration from the old pod's volumes, or explains why that is impossible.
 fn from_volume(old: &Installation, settings: &Settings) -> Result<Value, &'static str> {
     let volume = |location: Location| match location {
         Location::Claim { template, path } => {
@@ -130,7 +130,7 @@ fn from_volume(old: &Installation, settings: &Settings) -> Result<Value, &'stati
     Ok(json!({"fromBackup": from}))
 }
 
-/// The lines of the report about what the manifest does not cover.
+/// Returns report lines for problems that the generated manifests do not solve, such as TLS and blockers.
 fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(why) = &inspection.conf_failure {
@@ -142,7 +142,7 @@ fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<S
         let tls = "The servers use TLS. Add spec.tls with a certificate of a CA that they and their clients trust.";
         lines.push(tls.to_owned());
     }
-    // The printed NetworkPolicy removes the blocker about policies.
+    // Omit the NetworkPolicies from the blocker check: the plan prints an extra policy that resolves that blocker.
     let old = Installation {
         policies: Vec::new(),
         ..inspection.installation.clone()

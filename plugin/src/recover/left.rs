@@ -1,4 +1,4 @@
-//! What the voters still have. Pure.
+//! Determines which voters still have data after the loss of a quorum, and picks the one to recover from. Does no I/O.
 
 use std::fmt::Write as _;
 
@@ -10,34 +10,33 @@ use crate::report::Report;
 use crate::text::{clean, len, pad};
 use crate::view::{Answer, Looked};
 
-/// The columns of the table.
+/// Column headers of the voter table.
 const TITLES: [&str; 4] = ["VOTER", "DATA", "EPOCH", "LAST ZXID"];
 
-/// What is left of an ensemble without a quorum.
+/// The state of each voter's data in an ensemble that has lost its quorum.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Left {
     voters: Vec<Voter>,
 }
 
-/// A voter.
 #[derive(Debug, PartialEq, Eq)]
 struct Voter {
     pod: String,
     data: Data,
 }
 
-/// What it has.
+/// The state of one voter's data.
 #[derive(Debug, PartialEq, Eq)]
 enum Data {
-    /// All that it ever acknowledged.
+    /// The voter still has every transaction that it acknowledged.
     Whole { epoch: u32, zxid: u64 },
-    /// Nothing that can be relied on; the word for it.
+    /// The voter has no usable data. Holds the label for the table: "empty" or "damaged".
     None(&'static str),
-    /// It does not say.
+    /// The voter did not report its status.
     Silent,
 }
 
-/// A voter that has data.
+/// A voter with intact data, and its epoch and last logged zxid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Survivor<'a> {
     pub(super) pod: &'a String,
@@ -45,7 +44,7 @@ pub(super) struct Survivor<'a> {
     pub(super) zxid: u64,
 }
 
-/// Looks at each voter that the ensemble has on record.
+/// Classifies the data of each voter in the ensemble's `status.membership`.
 pub(super) fn survey(looked: &Looked) -> Left {
     let name = looked.object.name_any();
     let status = looked.object.status.as_ref();
@@ -88,12 +87,12 @@ impl Left {
         })
     }
 
-    /// The one that has most: by its epoch, then by its last transaction, as in an election.
+    /// Returns the voter with the newest data, comparing epoch and then zxid as a leader election does.
     fn most(&self) -> Option<Survivor<'_>> {
         self.survivors().max_by_key(|s| (s.epoch, s.zxid))
     }
 
-    /// The one to continue from: the one that is named, or the one that has most.
+    /// Returns the voter to recover from: the pod `named` if given, or else the voter with the newest data.
     pub(super) fn choose(&self, named: Option<&str>) -> Result<Survivor<'_>, Failure> {
         let most = self.most().ok_or_else(|| {
             Failure::NotLost(
@@ -111,7 +110,7 @@ impl Left {
         })
     }
 
-    /// The voters, one a line.
+    /// Formats the voters as a table with one row each.
     pub(super) fn table(&self) -> String {
         let most = self.most();
         let row = |voter: &Voter| {
@@ -139,14 +138,13 @@ impl Left {
         for (cells, mark) in all() {
             let cells: Vec<String> = cells.iter().zip(widths).map(|(c, w)| pad(c, w)).collect();
             let line = format!("{}{mark}", cells.join("  "));
-            // Writing to a String cannot fail.
             let written = writeln!(text, "{}", line.trim_end());
             debug_assert!(written.is_ok());
         }
         text
     }
 
-    /// What happens, and what may be lost by it.
+    /// Returns the warning about which writes may be lost by recovering from the voter `from`.
     pub(super) fn consequences(&self, from: Survivor<'_>, name: &str) -> String {
         let silent = self.voters.iter().filter(|v| v.data == Data::Silent);
         let silent: Vec<String> = silent.map(|voter| clean(&voter.pod)).collect();

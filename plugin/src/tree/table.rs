@@ -1,4 +1,4 @@
-//! The members as a table whose first column is a tree.
+//! Renders the members as a table whose first column is a tree of zones and pods.
 
 use anstyle::Style;
 
@@ -6,28 +6,28 @@ use super::{BAD, GOOD, Lines, QUIET, STRONG, UNSURE, paint};
 use crate::text::{cut, len, pad, wrap};
 use crate::view::{Lag, Member, Role};
 
-/// What is shown of each member. Where the terminal is narrow, the last ones are left out.
+/// Column headers of the member table. On a narrow terminal, columns are dropped from the right.
 const TITLES: [&str; 8] = [
     "ID", "ROLE", "LAG", "READY", "ZXID", "RESTARTS", "NODE", "VERSION",
 ];
 
-/// Columns that are never left out: who, what, and whether all is well.
+/// Number of leading columns that are never dropped: ID, ROLE, LAG and READY.
 const COLUMNS_MIN: usize = 4;
 
-/// Between two columns.
+/// Separator between table columns.
 const GAP: &str = "  ";
 
-/// How the table is laid out.
+/// Column widths of the member table.
 struct Layout {
-    /// Width of the column with the tree.
+    /// Width of the first column, which holds the tree of zones and pods.
     tree: usize,
-    /// Widths of the columns that are shown.
+    /// Widths of the remaining columns that fit on the terminal.
     columns: Vec<usize>,
-    /// Width of all.
+    /// Total width available for the table.
     width: usize,
 }
 
-/// Draws the zones.
+/// Renders the header row, then each zone followed by its members.
 pub(super) fn draw(out: &mut Lines, zones: &[(String, Vec<&Member>)], width: usize) {
     if zones.is_empty() {
         out.line(paint(UNSURE, "no pods yet"));
@@ -119,7 +119,7 @@ fn draw_member(out: &mut Lines, member: &Member, branch: &str, layout: &Layout) 
     out.line(line);
 }
 
-/// What stands below [`TITLES`].
+/// Returns a member's table cells, in the order of [`TITLES`].
 fn cells(member: &Member) -> [String; 8] {
     let or_dash = |text: Option<&String>| text.map_or_else(|| "-".to_owned(), Clone::clone);
     [

@@ -1,4 +1,4 @@
-//! From objects and answers to a view.
+//! Builds a `View` from an ensemble's Kubernetes objects and its servers' status reports.
 
 use std::collections::BTreeMap;
 
@@ -13,35 +13,35 @@ use crate::pods;
 use crate::report::Report;
 use crate::text::clean;
 
-/// What came of asking a server.
+/// The result of requesting one server's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// What it said.
+    /// The server responded with this status.
     Summary(Box<Report>),
-    /// Why it said nothing.
+    /// The request failed or timed out, with this error message.
     Silent(String),
-    /// The person may not ask it: what the operator noted has to do.
+    /// The user may not port-forward to the server, so the ensemble's recorded status is used instead.
     NotAsked,
 }
 
-/// What was looked at.
+/// The raw data collected about one ensemble, from which a [`View`] is built.
 #[derive(Clone, Debug)]
 pub struct Looked {
-    /// The ensemble.
+    /// The `ZkEnsemble` resource.
     pub object: ZkEnsemble,
-    /// Its pods.
+    /// The pods that carry the ensemble's label.
     pub pods: Vec<Pod>,
-    /// Zones of nodes.
+    /// Zone of each Kubernetes node, keyed by node name.
     pub zones: BTreeMap<String, String>,
-    /// What the servers said, by pod.
+    /// Result of the status request to each running server, keyed by pod name.
     pub answers: BTreeMap<String, Answer>,
-    /// Why no operator works, if that is known.
+    /// The reason why no operator is active, if known.
     pub no_operator: Option<String>,
-    /// What could not be looked at.
+    /// Warnings about information that could not be fetched.
     pub remarks: Vec<String>,
 }
 
-/// Makes a view of it.
+/// Builds the [`View`] of an ensemble from the collected data.
 #[must_use]
 pub fn assemble(looked: &Looked) -> View {
     let object = &looked.object;
@@ -115,7 +115,8 @@ fn condition(condition: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Conditi
     }
 }
 
-/// The server that leads; of two that say so, one was cut off and has the older epoch.
+/// Returns the leader's report. If two servers claim to lead, the one with the older epoch is a partitioned former
+/// leader and is ignored.
 fn leader(looked: &Looked) -> Option<&Report> {
     let reported = looked.answers.values().filter_map(|answer| match answer {
         Answer::Summary(report) => Some(report.as_ref()),
@@ -126,7 +127,7 @@ fn leader(looked: &Looked) -> Option<&Report> {
         .max_by_key(|report| report.epoch)
 }
 
-/// The leader that the operator noted, for whoever may not ask the servers.
+/// Returns the leader from the ensemble's status, but only if the user may not query any of the servers.
 fn noted_leader(looked: &Looked) -> Option<u8> {
     let answers = &looked.answers;
     let unasked = !answers.is_empty() && answers.values().all(|a| *a == Answer::NotAsked);
@@ -155,7 +156,7 @@ fn members(looked: &Looked, votes: &[u8], leader: Option<&Report>) -> Vec<Member
     members
 }
 
-/// A server whose pod is not there.
+/// Builds the entry for a member that is in the ensemble's status but has no pod.
 fn missing(noted: &OnRecord, votes: &[u8]) -> Member {
     Member {
         pod: noted.pod.clone(),
@@ -225,11 +226,12 @@ fn member(
     }
 }
 
-/// What a server does, by its own words; `observes`: it is not to get a vote, so that no config names it.
+/// Derives a server's role from its report. `is_observer` marks an observer pod, which always reports `joining` because
+/// the configuration lists only voters.
 fn role(report: &Report, observes: bool, leader: Option<&Report>) -> Role {
     match report.role.as_str() {
         "looking" => Role::Looking,
-        // One that was cut off says for a while that it leads.
+        // A partitioned former leader keeps claiming to lead for a while. Show it as looking.
         _ if report.leads() && leader.is_some_and(|l| l.server_id != report.server_id) => {
             Role::Looking
         }
@@ -240,7 +242,8 @@ fn role(report: &Report, observes: bool, leader: Option<&Report>) -> Role {
     }
 }
 
-/// What the operator noted of a voter; of observers it notes counts only.
+/// Derives a role from the ensemble's status, for a server that cannot be queried. The status lists only voters
+/// individually, so an observer's role follows from its pod's readiness.
 fn noted_role(noted: Option<&OnRecord>, observes: bool) -> Role {
     let Some(noted) = noted else {
         return if observes { Role::Observer } else { Role::Away };
@@ -255,7 +258,7 @@ fn noted_role(noted: Option<&OnRecord>, observes: bool) -> Role {
     }
 }
 
-/// What is wrong with its disk.
+/// Describes the problem if the server reports that its data is lost or damaged.
 fn history(report: &Report) -> Option<String> {
     match report.history.as_str() {
         "lost" => {
@@ -268,7 +271,8 @@ fn history(report: &Report) -> Option<String> {
     }
 }
 
-/// How far it is behind the leader: as the leader says, or by the zxids, which count within an epoch.
+/// Returns a server's lag as the leader reports it. Falls back to the difference of the applied zxids, which is
+/// meaningful only within one epoch.
 fn lag(report: &Report, leader: &Report) -> Option<Lag> {
     if report.server_id == leader.server_id {
         return None;

@@ -1,4 +1,4 @@
-//! Made-up ensembles: objects as the API server has them, and what the servers say.
+//! Test fixtures: a builder for an ensemble's Kubernetes objects and its servers' status reports.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Answer, Looked, View, assemble};
 use crate::report::Report;
 
-/// An ensemble of three voters in three zones, in the namespace shop.
+/// Builder for a test ensemble `orders` in namespace `shop`, with three voters in three zones.
 #[derive(Clone)]
 pub(crate) struct MadeUp {
     status: Value,
@@ -21,7 +21,7 @@ pub(crate) struct MadeUp {
     observers: bool,
 }
 
-/// Server 2 leads, all serve, nothing is done.
+/// Returns a healthy ensemble: server 2 is the leader, all voters serve, and no operation is in progress.
 pub(crate) fn healthy() -> MadeUp {
     let mut made = MadeUp {
         status: json!({
@@ -113,7 +113,7 @@ fn report(id: u8) -> Report {
 }
 
 impl MadeUp {
-    /// A backup that has everything.
+    /// Adds the status of an up-to-date, verified backup.
     pub(crate) fn backup(mut self) -> Self {
         self.status["backup"] = json!({
             "url": "s3://backups/orders",
@@ -123,7 +123,7 @@ impl MadeUp {
         self
     }
 
-    /// Two observers in zone a, the second of them in the middle of its synchronization.
+    /// Adds two observers in zone `a`. The second one is still synchronizing.
     pub(crate) fn observers(mut self) -> Self {
         self.observers = true;
         self.status["observers"] = json!({
@@ -136,7 +136,7 @@ impl MadeUp {
                 server_id: 64 + ordinal,
                 role: "observer".into(),
                 serving: ordinal == 0,
-                // The config names voters only.
+                // Observers always report `joining`, because the configuration lists only voters.
                 joining: true,
                 zxid_applied: if ordinal == 0 {
                     "0x50000000b"
@@ -153,7 +153,7 @@ impl MadeUp {
         self
     }
 
-    /// A condition, in place of the one of its type.
+    /// Sets a status condition, replacing any existing one of the same type.
     pub(crate) fn condition(
         mut self,
         kind: &str,
@@ -170,19 +170,19 @@ impl MadeUp {
         self
     }
 
-    /// What the operator does.
+    /// Sets the operator's operation in progress.
     pub(crate) fn operation(mut self, kind: &str, step: &str) -> Self {
         self.status["operation"] = json!({ "type": kind, "step": step });
         self
     }
 
-    /// The ensemble is suspended.
+    /// Sets `spec.suspend`.
     pub(crate) fn suspended(mut self) -> Self {
         self.suspended = true;
         self
     }
 
-    /// The operator has not looked at it yet.
+    /// Removes the status and the pods, as for an ensemble that the operator has not reconciled yet.
     pub(crate) fn unseen(mut self) -> Self {
         self.status = Value::Null;
         self.pods.clear();
@@ -190,19 +190,19 @@ impl MadeUp {
         self
     }
 
-    /// No operator works.
+    /// Marks the operator as inactive for the given reason.
     pub(crate) fn without_operator(mut self, why: &str) -> Self {
         self.no_operator = Some(why.to_owned());
         self
     }
 
-    /// What was not looked at.
+    /// Adds a warning about information that could not be fetched.
     pub(crate) fn remark(mut self, text: &str) -> Self {
         self.remarks.push(text.to_owned());
         self
     }
 
-    /// What the server with this id says is another thing.
+    /// Replaces the status report of voter `id` with a healthy report modified by `change`.
     pub(crate) fn says(mut self, id: u8, change: impl Fn(&mut Report)) -> Self {
         let pod = format!("orders-voter-{}", id - 1);
         let mut said = report(id);
@@ -211,7 +211,7 @@ impl MadeUp {
         self
     }
 
-    /// These look for a leader.
+    /// Puts the voters with these `ids` into leader election.
     pub(crate) fn looking(self, ids: &[u8]) -> Self {
         ids.iter().fold(self, |made, id| {
             made.says(*id, |said| {
@@ -222,7 +222,7 @@ impl MadeUp {
         })
     }
 
-    /// These do not answer, and their pods are not ready.
+    /// Makes the status requests to the voters with these `ids` time out, and marks their pods as not ready.
     pub(crate) fn silent(mut self, ids: &[u8]) -> Self {
         for id in ids {
             let pod = format!("orders-voter-{}", id - 1);
@@ -234,7 +234,7 @@ impl MadeUp {
         self
     }
 
-    /// The person may not ask the servers.
+    /// Makes all status requests fail as forbidden, as for a user who may not port-forward.
     pub(crate) fn not_asked(mut self) -> Self {
         for answer in self.answers.values_mut() {
             *answer = Answer::NotAsked;
@@ -242,7 +242,7 @@ impl MadeUp {
         self
     }
 
-    /// The container of this one ends again and again.
+    /// Puts the container of voter `id` into `CrashLoopBackOff`, with the given termination message.
     pub(crate) fn crashing(mut self, id: u8, words: &str) -> Self {
         self = self.silent(&[id]);
         let pod = format!("orders-voter-{}", id - 1);
@@ -254,7 +254,7 @@ impl MadeUp {
         self
     }
 
-    /// The pod of this one is not there.
+    /// Removes the pod of voter `id`.
     pub(crate) fn without_pod(mut self, id: u8) -> Self {
         let pod = format!("orders-voter-{}", id - 1);
         self.pods.remove(&pod);
@@ -262,7 +262,7 @@ impl MadeUp {
         self
     }
 
-    /// What is found of it.
+    /// Builds the data that `status::observe` would collect for this ensemble.
     pub(crate) fn looked(&self) -> Looked {
         let mut object = json!({
             "apiVersion": "quorate.dev/v1alpha1",
@@ -290,7 +290,7 @@ impl MadeUp {
         }
     }
 
-    /// The view of it.
+    /// Builds the `View` of this ensemble.
     pub(crate) fn view(&self) -> View {
         assemble(&self.looked())
     }

@@ -1,5 +1,5 @@
-//! The command line of `quorate cli`: options with one dash or two, then maybe one command
-//! (`ZooKeeperMain.MyCommandOptions.parseOptions`).
+//! Parses the command line of `quorate cli`: options with one or two dashes, followed by an optional command. Mirrors
+//! Apache's `ZooKeeperMain.MyCommandOptions.parseOptions`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use thiserror::Error;
 
 use zk_client::TlsFiles;
 
-/// Wanted time-out of the session when none is given, ms; zkCli's.
+/// Default session timeout in milliseconds, the same as zkCli's.
 const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
-/// Where to connect when nothing says so.
+/// Connect string used if neither `-server` nor `QUORATE_SERVER` is set.
 const SERVER_DEFAULT: &str = "localhost:2181";
 
-/// Names the servers when `-server` is not given.
+/// Environment variable that supplies the connect string if `-server` is not given.
 pub const SERVER_VARIABLE: &str = "QUORATE_SERVER";
 
-/// What `quorate cli --help` prints.
+/// The text of `quorate cli --help`.
 pub const HELP: &str = "\
 A command line client with the commands of zkCli. Without a command it is interactive.
 
@@ -37,46 +37,47 @@ Options, with one dash or two:
 
 `quorate cli help` lists the commands.";
 
-/// A command line that is not understood.
+/// An error in the command line of `quorate cli`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ArgumentError {
-    /// An option that there is not.
+    /// An unrecognized option.
     #[error("unknown option {0}; see quorate cli --help")]
     Unknown(String),
-    /// The value is not there.
+    /// An option that requires a value was given without one.
     #[error("Error: no argument found for option {0}")]
     Missing(String),
-    /// A time-out that is no number.
+    /// The value of `-timeout` is not a number.
     #[error("-timeout {0:?} is not a number of milliseconds")]
     Timeout(String),
 }
 
-/// A command line, taken apart.
+/// The parsed command line of `quorate cli`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
-    /// The connect string.
+    /// The ZooKeeper connect string: `host:port[,host:port..][/chroot]`.
     pub server: String,
-    /// Wanted time-out of the session.
+    /// The session timeout to request from the server.
     pub timeout: Duration,
-    /// Whether a server that only reads will do.
+    /// Whether the client may connect to a server in read-only mode (`-r`).
     pub read_only: bool,
-    /// Whether the first command waits for the connection, and nothing is done without one.
+    /// Whether to wait for a connection before the first command, and exit if none is established
+    /// (`-waitforconnection`).
     pub wait: bool,
-    /// Whether to print for programs.
+    /// Whether to print JSON instead of zkCli's text output.
     pub json: bool,
-    /// Print how to use it, and nothing else.
+    /// Whether to print the help text and exit.
     pub help: bool,
-    /// For TLS.
+    /// Paths of the CA, certificate and key files for TLS.
     pub tls: TlsFiles,
-    /// The command; empty to read commands from standard input.
+    /// The command to run and its arguments; empty to read commands from standard input.
     pub command: Vec<String>,
 }
 
 impl Arguments {
-    /// Reads the words behind `quorate cli`; `server` is the content of [`SERVER_VARIABLE`].
+    /// Parses the arguments that follow `quorate cli`. `server` is the value of [`SERVER_VARIABLE`].
     ///
     /// # Errors
-    /// See [`ArgumentError`].
+    /// Fails if an option is unknown, lacks its value, or `-timeout` is not a number.
     pub fn parse(words: Vec<String>, server: Option<String>) -> Result<Self, ArgumentError> {
         let mut arguments = Self {
             server: server.unwrap_or_else(|| SERVER_DEFAULT.to_owned()),

@@ -1,4 +1,4 @@
-//! What each command does once a session is there; a file for each group of them.
+//! Implements the shell commands that need a session, with one submodule per group of commands.
 
 mod acl;
 mod config;
@@ -16,13 +16,13 @@ use super::output::Output;
 use super::verbs::Verb;
 use zk_client::Client;
 
-/// What a command works with.
+/// The client, output and command definition that a running command uses.
 pub struct Context<'a> {
-    /// The session.
+    /// The client of the current session.
     pub client: &'a Client,
-    /// Where to print.
+    /// Destination of the command's output.
     pub out: &'a mut Output,
-    /// The command itself, for its usage.
+    /// Definition of the running command, used for dispatch and for its usage message.
     pub verb: &'static Verb,
 }
 
@@ -31,12 +31,12 @@ impl Context<'_> {
         Failure::new(self.verb.usage())
     }
 
-    /// The word at a place, which must be there.
+    /// Returns the positional argument at index `at`, or the usage message as an error if it is missing.
     fn word<'p>(&self, parsed: &'p Parsed, at: usize) -> Result<&'p str, Failure> {
         parsed.word(at).ok_or_else(|| self.usage())
     }
 
-    /// The number behind an option; `otherwise` when the option was not given.
+    /// Parses the value of `option` as a number. Returns `default` if the option was not given.
     fn number<T: std::str::FromStr>(
         &self,
         parsed: &Parsed,
@@ -52,10 +52,10 @@ impl Context<'_> {
     }
 }
 
-/// Does a command that needs a session.
+/// Runs a command that needs a session.
 ///
 /// # Errors
-/// What is printed instead of a result.
+/// Fails if the arguments are invalid or a request to the server fails.
 pub async fn run(cx: &mut Context<'_>, parsed: Parsed) -> Result<(), Failure> {
     match cx.verb.name {
         "addWatch" => watch::add_watch(cx, &parsed).await,

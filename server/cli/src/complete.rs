@@ -1,23 +1,22 @@
-//! What may stand next in a typed line: a command, one of its options, or a path that is there
-//! (`org.apache.zookeeper.JLineZNodeCompleter`).
+//! Tab completion of command names, options and znode paths. Corresponds to `org.apache.zookeeper.JLineZNodeCompleter`.
 
 use super::verbs::{self, VERBS};
 
-/// What the word before the cursor may become.
+/// The possible completions of the word before the cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Candidates {
-    /// One of these words.
+    /// A fixed list of completions, such as command names or options.
     Words(Vec<String>),
-    /// A child of this node whose name begins so.
+    /// Complete a znode path: the caller must list the children of `parent` that start with `prefix`.
     Children {
-        /// The node.
+        /// Path of the znode whose children are the candidates.
         parent: String,
-        /// Beginning of the name.
+        /// The part of the child's name that has been typed so far.
         prefix: String,
     },
 }
 
-/// Looks at a line up to the cursor; gives where the last word begins and what it may be.
+/// Given the line up to the cursor, returns the byte offset of its last word and that word's completions.
 #[must_use]
 pub fn candidates(line: &str) -> (usize, Candidates) {
     let start = line
@@ -55,7 +54,7 @@ fn options_of(name: &str, begun: &str) -> Vec<String> {
     fits.map(|opt| format!("-{} ", opt.name)).collect()
 }
 
-/// Words that are no paths; an empty word may be the beginning of a path.
+/// Returns the keyword arguments of command `name` that start with `prefix`, and `/` if the command takes a path.
 fn words_of(name: &str, begun: &str) -> Vec<String> {
     let known: &[&str] = match name {
         "printwatches" => &["on", "off"],

@@ -1,16 +1,16 @@
-//! Why a command failed, in the words of zkCli (`org.apache.zookeeper.cli.CliWrapperException`).
+//! Command errors, with the same messages as zkCli (`org.apache.zookeeper.cli.CliWrapperException`).
 
 use serde_json::{Value, json};
 
 use zk_client::{ClientError, keeper_message};
 
-/// Exit code of a command that failed.
+/// Exit code of a failed command.
 const FAILED: u8 = 1;
 
-/// Exit code when there is no such command, as in shells.
+/// Exit code for an unknown command, as in Unix shells.
 const NOT_FOUND: u8 = 127;
 
-/// A command that failed.
+/// The error of a failed command: its message, the ZooKeeper error code if any, and the process exit code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     message: String,
@@ -19,7 +19,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Because of what was typed.
+    /// Creates a failure without a ZooKeeper error code, such as a usage error.
     pub fn new(message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
@@ -28,7 +28,7 @@ impl Failure {
         }
     }
 
-    /// Because there is no command of this name.
+    /// Creates the failure for an unknown command, with exit code 127.
     #[must_use]
     pub fn not_found(name: &str) -> Self {
         Self {
@@ -37,18 +37,18 @@ impl Failure {
         }
     }
 
-    /// The exit code of the process when this was the last command.
+    /// Returns the exit code that the process uses if this failure was its last command's result.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         self.exit_code
     }
 
-    /// Because of something that was printed already.
+    /// Creates a failure with an empty message, for an error that the command has already printed.
     pub fn reported() -> Self {
         Self::new("")
     }
 
-    /// Because of the server or the connection.
+    /// Converts a server or connection error to a failure with zkCli's message. `path` is the znode of the request.
     #[must_use]
     pub fn of(error: &ClientError, path: Option<&str>) -> Self {
         let Some(code) = error.code() else {
@@ -82,25 +82,25 @@ impl Failure {
         }
     }
 
-    /// For people; empty when it was printed already.
+    /// Returns the human-readable message; empty if the error was already printed.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// For programs: `code` is the server's number or null.
+    /// Returns the failure as a JSON object with `message` and `code`, which is the ZooKeeper error code or null.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({"code": self.code, "message": self.message})
     }
 }
 
-/// Puts the path of a command into the failure of its request.
+/// Extension trait that converts a client error to a [`Failure`] that names the znode path.
 pub trait AtPath<T> {
-    /// The failure of a request about `path`.
+    /// Maps the error of a request on `path` to a [`Failure`].
     ///
     /// # Errors
-    /// The same outcome in the words of zkCli.
+    /// Fails if `self` is an error, with zkCli's message for it.
     fn at(self, path: &str) -> Result<T, Failure>;
 }
 

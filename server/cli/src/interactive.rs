@@ -1,4 +1,4 @@
-//! The line editor: prompt, completion, and a history that outlives the process.
+//! The interactive shell: a rustyline editor with a prompt, tab completion and a persistent history.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,13 +19,13 @@ use super::output::{self, Events};
 use super::shell::{Next, Shell};
 use zk_client::Client;
 
-/// Lines that the history file keeps.
+/// Maximum number of lines in the history file.
 const HISTORY_LEN: usize = 1000;
 
-/// How long a completion may wait for a server.
+/// Timeout for listing a znode's children during tab completion.
 const COMPLETION_MAX: Duration = Duration::from_secs(2);
 
-/// Completes from what the current session sees.
+/// The rustyline helper for tab completion. It completes znode paths through the current session.
 struct Nodes {
     runtime: Handle,
     client: Mutex<Option<Arc<Client>>>,
@@ -81,7 +81,7 @@ impl Completer for Nodes {
     }
 }
 
-/// Where the history is kept: `$XDG_STATE_HOME/quorate/cli_history`, or below `~/.local/state`.
+/// Returns `$XDG_STATE_HOME/quorate/cli_history` (by default under `~/.local/state`), and creates its directory.
 fn history_file() -> Option<PathBuf> {
     let absolute = |name| {
         let path = PathBuf::from(std::env::var_os(name)?);
@@ -115,7 +115,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
     }));
     let history = history_file();
     if let Some(file) = &history {
-        // The first time there is none.
+        // Ignore errors: the history file does not exist on the first run.
         editor.load_history(file).ok();
     }
     if let Ok(mut printer) = editor.create_external_printer() {
@@ -132,7 +132,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
         match editor.readline(&shell.prompt()) {
             Ok(line) if shell.run_line(&line) == Next::Continue => {}
             Ok(_) | Err(ReadlineError::Eof) => break,
-            // Ctrl-C gives up the line, not the session.
+            // Ctrl-C discards the current line but keeps the shell running.
             Err(ReadlineError::Interrupted) => {}
             Err(e) => {
                 eprintln!("{e}");

@@ -1,12 +1,12 @@
-//! `quorate cli`: the command line client, with the commands and the output of zkCli
-//! (`org.apache.zookeeper.ZooKeeperMain`), for people, and with `--json` for programs.
+//! `quorate cli`: a command-line client with the commands and output of zkCli (`org.apache.zookeeper.ZooKeeperMain`).
+//! With `--json`, the output is machine-readable.
 //!
 //! ```text
 //! arguments --> shell --> options --> commands --> client --> servers
 //!                 ^                      |            |
 //!   interactive --+ (lines)              +--> output <+ (events)
 //! ```
-//! What is left out: SASL, and the settings of Apache's client that are system properties of Java.
+//! Not supported: SASL, and the settings that Apache's client reads from Java system properties.
 
 pub mod arguments;
 pub mod commands;
@@ -30,10 +30,10 @@ use arguments::{Arguments, HELP, SERVER_VARIABLE};
 use output::Events;
 use shell::{Next, Shell};
 
-/// Exit code of a call that is not understood, or that could not do what was asked.
+/// Exit code for invalid arguments, or for a failure to start or connect.
 const FAILED: u8 = 1;
 
-/// Runs the client with the words behind `quorate cli`; returns the exit code.
+/// Runs the client with the arguments that follow `quorate cli`, and returns the exit code.
 #[must_use]
 pub fn run(words: Vec<String>) -> u8 {
     let arguments = match Arguments::parse(words, std::env::var(SERVER_VARIABLE).ok()) {
@@ -47,7 +47,7 @@ pub fn run(words: Vec<String>) -> u8 {
             return FAILED;
         }
     };
-    // The session lives on a thread of its own while the main one waits for a line.
+    // A worker thread keeps the session alive while the main thread blocks on input.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -60,7 +60,7 @@ pub fn run(words: Vec<String>) -> u8 {
         }
     };
     let one_shot = !arguments.command.is_empty();
-    // One command prints its result and nothing about the connection, so that scripts can use it.
+    // Hide watch and connection events when running a single command, so that scripts see only its result.
     let events = Events::new(output::plain(), arguments.json, !one_shot);
     let mut shell = match Shell::start(runtime, events.clone(), &arguments) {
         Ok(shell) => shell,
@@ -90,7 +90,7 @@ pub fn run(words: Vec<String>) -> u8 {
     code
 }
 
-/// Runs the lines of standard input, without prompts.
+/// Runs each line of standard input as a command, without prompts.
 fn run_lines(shell: &mut Shell) {
     for line in script::lines(io::stdin().lock()) {
         match line {

@@ -1,7 +1,7 @@
-//! Takes a typed line apart as zkCli does: words between white space, and quotes around words that
-//! hold some (`ZooKeeperMain.MyCommandOptions.parseCommand`).
+//! Splits an input line into words at whitespace, with single or double quotes for words that contain whitespace.
+//! Mirrors Apache's `ZooKeeperMain.MyCommandOptions.parseCommand`.
 
-/// The words of a line, without the quotes around them.
+/// Splits `line` into words and strips the quotes around them.
 #[must_use]
 pub fn split(line: &str) -> Vec<String> {
     let mut words = Vec::new();
@@ -13,7 +13,7 @@ pub fn split(line: &str) -> Vec<String> {
         };
         let (word, behind) = match (quoted, first) {
             (Some(found), _) => found,
-            // A quote that nothing closes is passed over.
+            // Skip an opening quote that has no closing quote.
             (None, '"' | '\'') => {
                 rest = rest.get(1..).unwrap_or_default().trim_start();
                 continue;

@@ -1,68 +1,68 @@
-//! Options of a command, anywhere among its words, as zkCli's library reads them
-//! (`org.apache.commons.cli.DefaultParser`).
+//! Parses the options of a shell command, which may appear anywhere among its arguments. Mirrors
+//! `org.apache.commons.cli.DefaultParser`, which zkCli uses.
 
 use std::fmt::Write as _;
 
-/// One option of a command.
+/// The definition of one option of a shell command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Opt {
-    /// Without the dash.
+    /// The option's name, without the leading dash.
     pub name: &'static str,
-    /// Whether a value follows.
+    /// Whether the option takes a value.
     pub value: bool,
-    /// What it does, in few words.
+    /// Short description of the option for usage messages.
     pub help: &'static str,
 }
 
-/// Whether the options of a command exclude each other.
+/// Constraint on how many of a command's options may be given together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Group {
-    /// They do not.
+    /// Any combination of options is allowed.
     Free,
-    /// At most one.
+    /// The options are mutually exclusive, and none is required.
     AtMostOne,
-    /// Exactly one.
+    /// The options are mutually exclusive, and one is required.
     ExactlyOne,
 }
 
-/// A command line, taken apart.
+/// The parsed options and positional arguments of a shell command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parsed {
     options: Vec<(&'static str, Option<String>)>,
-    /// The words that are no options, without the command's name.
+    /// The positional arguments, excluding the command name.
     pub words: Vec<String>,
 }
 
 impl Parsed {
-    /// Whether an option was given.
+    /// Whether the option `name` was given.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.options.iter().any(|(given, _)| *given == name)
     }
 
-    /// The value of an option.
+    /// Returns the value of the option `name`, or `None` if it was not given or takes no value.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<&str> {
         let found = self.options.iter().find(|(given, _)| *given == name);
         found.and_then(|(_, value)| value.as_deref())
     }
 
-    /// The word at a place behind the command's name.
+    /// Returns the positional argument at index `at`, where 0 is the first after the command name.
     #[must_use]
     pub fn word(&self, at: usize) -> Option<&str> {
         self.words.get(at).map(String::as_str)
     }
 
-    /// Adds an option, for commands that know an older form.
+    /// Adds an option as if the user had given it. Used to translate deprecated positional syntax.
     pub fn set(&mut self, name: &'static str, value: Option<String>) {
         self.options.push((name, value));
     }
 }
 
-/// Sorts the words behind a command's name into options and others.
+/// Splits the arguments after a command's name into options and positional arguments.
 ///
 /// # Errors
-/// An option that there is not, one without its value, or two that exclude each other.
+/// Fails if an option is unknown or lacks its value, or if the options violate `group`.
 pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<Parsed, String> {
     let mut parsed = Parsed::default();
     let mut words = words.iter();
@@ -113,8 +113,8 @@ pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<Parsed, St
     Ok(parsed)
 }
 
-/// What a word behind a dash means: an option by its name, or several of one letter in a row, the
-/// last one maybe with its value attached. `None` when there is no such option.
+/// Resolves the text after a dash to options: either one full name, optionally with `=value`, or a run of single-letter
+/// options whose last may have its value attached. Returns `None` if an option is unknown.
 fn find(name: &str, known: &[Opt]) -> Option<Vec<(Opt, Option<String>)>> {
     let by_name = |name: &str| known.iter().find(|opt| opt.name == name).copied();
     if let Some(opt) = by_name(name) {
@@ -138,7 +138,7 @@ fn find(name: &str, known: &[Opt]) -> Option<Vec<(Opt, Option<String>)>> {
     Some(found)
 }
 
-/// The options with their help, a line each.
+/// Formats the help text for `known`, one option per line, sorted by name.
 #[must_use]
 pub fn help(known: &[Opt]) -> String {
     let mut sorted: Vec<&Opt> = known.iter().collect();
@@ -147,7 +147,7 @@ pub fn help(known: &[Opt]) -> String {
     let width = sorted.iter().map(|opt| left(opt).len()).max().unwrap_or(0);
     let mut text = String::new();
     for opt in sorted {
-        // Writing to a string cannot fail.
+        // Writing to a `String` cannot fail.
         writeln!(text, "{:width$}   {}", left(opt), opt.help).ok();
     }
     text

@@ -1,7 +1,7 @@
-//! What a command prints: lines as zkCli prints them, or one JSON object.
+//! Prints command results and watch events, either as zkCli's text or as one JSON object each.
 //!
-//! Events are printed as they come, and those that came before a reply stand before what the command
-//! prints about it.
+//! Events are printed as they arrive. An event received before a reply is printed before the command's output for that
+//! reply.
 
 use std::fmt::Display;
 use std::io;
@@ -14,10 +14,10 @@ use tokio::sync::mpsc;
 use crate::terminal::{Shape, escaped, put};
 use zk_client::Notice;
 
-/// Prints to where the user looks; a line editor has its own way.
+/// A callback that prints an event. The line editor installs its own, so that events do not garble the prompt.
 pub type Printer = Box<dyn FnMut(String) + Send>;
 
-/// Prints to standard output.
+/// Returns a [`Printer`] that writes to standard output.
 #[must_use]
 pub fn plain() -> Printer {
     Box::new(|text| put(&mut io::stdout().lock(), &text, Shape::Lines))
@@ -50,9 +50,9 @@ impl Inner {
     }
 }
 
-/// An event as zkCli prints it, without the end of the last line.
+/// Formats an event as zkCli does, without a trailing newline.
 fn event_text(notice: &Notice) -> String {
-    // Events are printed by line editors, too, which are for terminals only.
+    // Always escape the path, because the line editor's printer writes to the terminal without escaping.
     let path = escaped(notice.path.as_deref().unwrap_or("null"), Shape::Line);
     format!(
         "\nWATCHER::\n\nWatchedEvent state:{} type:{} path:{path} zxid: {}",
@@ -60,12 +60,13 @@ fn event_text(notice: &Notice) -> String {
     )
 }
 
-/// The events of one client after the other.
+/// A shared handle that prints the current client's watch and connection events. It is reused across `connect`
+/// commands.
 #[derive(Clone)]
 pub struct Events(Arc<Mutex<Inner>>);
 
 impl Events {
-    /// No events yet.
+    /// Creates an event printer with no client attached. `enabled` sets whether events are printed or discarded.
     #[must_use]
     pub fn new(printer: Printer, json: bool, shown: bool) -> Self {
         Self(Arc::new(Mutex::new(Inner {
@@ -80,7 +81,8 @@ impl Events {
         f(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Prints from now on the notifications of this client, inside of a tokio runtime.
+    /// Prints the previous client's pending events, then spawns a task that prints those from `notices`. Must be called
+    /// within a tokio runtime.
     pub fn follow(&self, notices: mpsc::Receiver<Notice>) {
         self.drain();
         self.with(|inner| inner.notices = Some(notices));
@@ -101,7 +103,7 @@ impl Events {
         }));
     }
 
-    /// Prints what has come.
+    /// Prints all events that have already been received, without waiting for more.
     pub fn drain(&self) {
         self.with(|inner| {
             while let Some(Ok(notice)) = inner.notices.as_mut().map(mpsc::Receiver::try_recv) {
@@ -110,25 +112,25 @@ impl Events {
         });
     }
 
-    /// Whether events are printed.
+    /// Whether events are printed, as set by `printwatches`.
     #[must_use]
     pub fn shown(&self) -> bool {
         self.with(|inner| inner.shown)
     }
 
-    /// Prints them or not.
+    /// Turns the printing of events on or off. Events already received are handled under the old setting.
     pub fn show(&self, shown: bool) {
         self.drain();
         self.with(|inner| inner.shown = shown);
     }
 
-    /// Prints by another way from now on.
+    /// Replaces the callback that prints events.
     pub fn print_by(&self, printer: Printer) {
         self.with(|inner| inner.printer = printer);
     }
 }
 
-/// Where one command prints to.
+/// The output of one command: prints text immediately, or collects fields for a final JSON object.
 pub struct Output {
     json: bool,
     events: Events,
@@ -136,7 +138,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// For the next command.
+    /// Creates the output for one command, in JSON mode if `json` is set.
     #[must_use]
     pub fn new(json: bool, events: Events) -> Self {
         Self {
@@ -146,12 +148,12 @@ impl Output {
         }
     }
 
-    /// Prints a line of the result, for people.
+    /// Prints one line of the result to stdout, escaping embedded newlines on a terminal. Prints no text in JSON mode.
     pub fn line(&mut self, text: impl Display) {
         self.print(text, Shape::Line);
     }
 
-    /// Prints a result that may have many lines, for people.
+    /// Prints a multi-line result to stdout. Prints no text in JSON mode.
     pub fn lines(&mut self, text: impl Display) {
         self.print(text, Shape::Lines);
     }
@@ -163,7 +165,7 @@ impl Output {
         }
     }
 
-    /// Prints a remark beside the result, for people.
+    /// Prints a warning or other diagnostic to stderr. Prints no text in JSON mode.
     pub fn remark(&mut self, text: impl Display) {
         self.events.drain();
         if !self.json {
@@ -171,14 +173,14 @@ impl Output {
         }
     }
 
-    /// Notes a part of the result, for programs.
+    /// Adds a field to the command's JSON result. Does nothing in text mode.
     pub fn field(&mut self, name: &str, value: impl Into<Value>) {
         if self.json {
             self.fields.insert(name.to_owned(), value.into());
         }
     }
 
-    /// Ends the command: prints the failure, and for programs the object with all fields.
+    /// Finishes the command's output: prints the result object in JSON mode, or else the error message, if any.
     pub fn end(mut self, command: &str, outcome: &Result<(), super::failure::Failure>) {
         self.events.drain();
         if self.json {

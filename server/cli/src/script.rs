@@ -1,18 +1,18 @@
-//! Commands from standard input, also out of files as Windows saves them.
+//! Reads script lines from standard input, including files saved on Windows (UTF-16, byte order mark, CRLF).
 
 use std::io::{self, BufRead};
 use std::iter;
 
 use zk_wire::text_file::text_of;
 
-/// The lines of `input`, each as soon as it is there.
+/// Yields the lines of `input` as they arrive. UTF-16 input is first read to its end.
 pub fn lines(mut input: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
     let marks = [[0xFF, 0xFE], [0xFE, 0xFF]];
     let head = input.fill_buf();
     let wide = head.is_ok_and(|head| marks.iter().any(|mark| head.starts_with(mark)));
     let parts = iter::from_fn(move || {
         let mut raw = Vec::new();
-        // In characters of two bytes, a byte that ends a line may be half of another character.
+        // Read UTF-16 input in one piece: a 0x0A byte may be half of another character rather than a newline.
         let read = if wide {
             input.read_to_end(&mut raw)
         } else {

@@ -1,5 +1,5 @@
-//! Runs commands one after the other: keeps the session, the history of typed lines and what is
-//! printed (`ZooKeeperMain`).
+//! Runs shell commands in sequence, and owns the session, the command history and the event output. Mirrors Apache's
+//! `ZooKeeperMain`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,19 +15,19 @@ use super::verbs::{self, Verb};
 use super::{line, options};
 use zk_client::{Client, ClientError, Connect, Options, State, Tls};
 
-/// Lines that `history` shows before its own.
+/// Number of earlier commands that `history` prints, in addition to the `history` command itself.
 const HISTORY_SHOWN: usize = 10;
 
-/// What to do after a command.
+/// Whether the shell continues or exits after a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Read on.
+    /// Read the next command.
     Continue,
-    /// Leave.
+    /// Exit the shell.
     Quit,
 }
 
-/// Typed commands and the session that they use.
+/// The state of the shell: connection settings, current session, command history and last exit code.
 pub struct Shell {
     runtime: Arc<Runtime>,
     events: Events,
@@ -42,10 +42,10 @@ pub struct Shell {
 }
 
 impl Shell {
-    /// Begins to connect.
+    /// Creates the shell and starts connecting in the background.
     ///
     /// # Errors
-    /// A connect string that is none, or files for TLS that cannot be used.
+    /// Fails if the connect string is invalid or the TLS files cannot be loaded.
     pub fn start(
         runtime: Arc<Runtime>,
         events: Events,
@@ -84,12 +84,12 @@ impl Shell {
         Ok(())
     }
 
-    /// Ends the session, if there is one.
+    /// Closes the current session, if there is one.
     pub fn close(&mut self) {
         let Some(client) = self.client.take() else {
             return;
         };
-        // A server that does not answer any more will let the session expire.
+        // Limit the wait for the close: if the server does not respond, the session expires anyway.
         let limit = self.timeout.min(Duration::from_secs(5));
         let closed = async { tokio::time::timeout(limit, client.close()).await };
         if let Ok(Err(why)) = self.runtime.block_on(closed) {
@@ -98,32 +98,32 @@ impl Shell {
         self.events.drain();
     }
 
-    /// Waits for the session; false when there is none within the time-out.
+    /// Blocks until the client is connected. Returns `false` if the session timeout elapses first.
     #[must_use]
     pub fn wait_connected(&self) -> bool {
         let client = self.client.as_ref();
         client.is_some_and(|client| self.runtime.block_on(client.connected(self.timeout)))
     }
 
-    /// The session, for completion.
+    /// Returns the current client, which tab completion uses to list znodes.
     #[must_use]
     pub fn client(&self) -> Option<Arc<Client>> {
         self.client.clone()
     }
 
-    /// Where to run requests, for completion.
+    /// Returns the runtime on which tab completion runs its requests.
     #[must_use]
     pub fn runtime(&self) -> Handle {
         self.runtime.handle().clone()
     }
 
-    /// The connect string.
+    /// Returns the current connect string.
     #[must_use]
     pub fn server(&self) -> &str {
         &self.server
     }
 
-    /// What stands before a typed line.
+    /// Returns the zkCli-style prompt, such as `[zk: localhost:2181(CONNECTED) 0] `.
     #[must_use]
     pub fn prompt(&self) -> String {
         let state = self.client.as_ref().map_or(State::Closed, |c| c.state());
@@ -131,13 +131,13 @@ impl Shell {
         format!("[zk: {}({}) {number}] ", self.server, state.name())
     }
 
-    /// The code with which the process ends now.
+    /// Returns the exit code of the last command, which becomes the exit code of the process.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         self.exit_code
     }
 
-    /// Runs a typed line.
+    /// Splits an input line into words, adds it to the history and runs it. Blank lines are ignored.
     pub fn run_line(&mut self, text: &str) -> Next {
         let words = line::split(text);
         if words.is_empty() {
@@ -147,7 +147,7 @@ impl Shell {
         self.run(&words)
     }
 
-    /// Runs a command.
+    /// Runs one command, given as its name followed by its arguments, and records its exit code.
     pub fn run(&mut self, words: &[String]) -> Next {
         let name = words.first().map_or("", String::as_str);
         if name == "quit" {

@@ -1,4 +1,4 @@
-//! A Stat as zkCli prints it (`org.apache.zookeeper.cli.StatPrinter`).
+//! Formats a znode's `Stat` as zkCli does (`org.apache.zookeeper.cli.StatPrinter`).
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -7,7 +7,7 @@ use zk_wire::Stat;
 
 use super::output::Output;
 
-/// Prints a Stat line by line, and notes it for programs.
+/// Prints `stat` with one field per line, or adds it to the result in JSON mode.
 pub fn print(out: &mut Output, stat: &Stat) {
     for line in lines(stat, &TimeZone::system()) {
         out.line(line);
@@ -15,7 +15,7 @@ pub fn print(out: &mut Output, stat: &Stat) {
     out.field("stat", to_json(stat));
 }
 
-/// The lines.
+/// Formats each field of `stat` as zkCli does, with times in `zone`.
 fn lines(stat: &Stat, zone: &TimeZone) -> [String; 11] {
     [
         format!("cZxid = {:#x}", stat.czxid),
@@ -32,7 +32,7 @@ fn lines(stat: &Stat, zone: &TimeZone) -> [String; 11] {
     ]
 }
 
-/// A time as `java.util.Date` prints it.
+/// Formats a Unix time in milliseconds as `java.util.Date.toString` does.
 #[must_use]
 pub fn date(ms: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(ms) {
@@ -44,7 +44,7 @@ pub fn date(ms: i64, zone: &TimeZone) -> String {
     }
 }
 
-/// All fields, with ids in hex as in the lines and times in ms.
+/// Converts `stat` to JSON, with zxids and the owner's session id as hex strings and times in Unix milliseconds.
 #[must_use]
 pub fn to_json(stat: &Stat) -> Value {
     json!({

@@ -1,25 +1,25 @@
-//! Text of others on a terminal stays text.
+//! Escapes untrusted text to prevent terminal escape sequence injection.
 //!
-//! Data, ACLs and names of nodes come from whoever may write them, and a terminal obeys what control characters say:
-//! it moves the cursor, changes its title, answers as if somebody had typed. Where the output is a terminal they are
-//! written as escapes; files and pipes get each byte as it is.
+//! Any client with write access controls znode names, data and ACLs. Control characters in them could move the cursor,
+//! change the window title or make the terminal inject input. They are escaped if the output is a terminal; files and
+//! pipes receive the text unchanged.
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
 
-/// How much of a text may stand as it is.
+/// Selects which characters are escaped for a terminal, and in which syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// One line: an end of line in it would begin another one that seems to be ours.
+    /// A single line. Newlines and tabs are escaped too, so that the text cannot forge another line of output.
     Line,
-    /// Lines and columns of the text are its own.
+    /// Multi-line text. Newlines and tabs are preserved.
     Lines,
-    /// JSON: escapes are those of its strings.
+    /// JSON text. Characters are escaped as `\uXXXX`, so that it still parses to the same value.
     Json,
 }
 
-/// Writes the text and an end of line, with escapes if `out` is a terminal; whoever closed the other end wants no
-/// more of this process.
+/// Writes `text` and a newline, escaped if `out` is a terminal. Exits the process if the write fails, as when the
+/// reader has closed the pipe.
 pub fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
     let text = if out.is_terminal() {
         escaped(text, shape)
@@ -31,7 +31,7 @@ pub fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
     }
 }
 
-/// The text as a terminal may have it.
+/// Escapes the control and bidirectional formatting characters in `text`, so that it is safe to print on a terminal.
 pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
     let obeyed = |c: char| is_obeyed(c, shape);
     if !text.contains(obeyed) {
@@ -41,7 +41,7 @@ pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
     for c in text.chars() {
         match shape {
             _ if !obeyed(c) => out.push(c),
-            // All of them have four digits.
+            // Every escaped character is below U+10000, so four hex digits suffice.
             Shape::Json => out.push_str(&format!("\\u{:04x}", u32::from(c))),
             Shape::Line | Shape::Lines => out.extend(c.escape_default()),
         }
@@ -49,11 +49,11 @@ pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Whether a terminal does something else with the character than to show it.
+/// Whether a terminal would interpret `c` instead of displaying it. Newlines and tabs count only for single-line text.
 fn is_obeyed(c: char, shape: Shape) -> bool {
     match c {
         '\n' | '\t' => shape == Shape::Line,
-        // These turn the direction of what follows, so that it reads as something else.
+        // Unicode bidirectional controls can reorder the following text so that it reads differently.
         '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => true,
         c => c.is_control(),
     }

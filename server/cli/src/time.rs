@@ -1,4 +1,4 @@
-//! Parses a point in time as people type it.
+//! Parses human-friendly timestamps, such as `2026-12-28 07:56 UTC`, `2 hours ago` or a Unix time.
 
 use jiff::civil::DateTime;
 use jiff::fmt::strtime;
@@ -7,45 +7,46 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 const EXAMPLES: &str = "write for example \"2026-12-28 07:56 UTC\", 2026-12-28T08:56:00+01:00, \"2 hours ago\" or a Unix time";
 
-/// Why a text is no single point in time.
+/// The reason why a string does not identify exactly one point in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimeError {
-    /// The machine that restores may be in another zone than the person who types.
+    /// The time has no zone. None is assumed, because the machine that restores may be in a different zone than the
+    /// user.
     #[error("it has no time zone; write for example \"{0} UTC\" or \"{0} +01:00\"")]
     NoZone(String),
-    /// A day.
+    /// The input is a date without a time of day.
     #[error("it has no time of day; write for example \"{0} 07:56 UTC\"")]
     NoTime(String),
-    /// A zone that is unknown, or an abbreviation such as CST that several zones share.
+    /// The time zone is unknown, or is an abbreviation such as CST that several zones share.
     #[error(
         "{0} is no unique time zone that this machine knows; write UTC or an offset such as +01:00"
     )]
     Zone(String),
-    /// A local time around a change of daylight saving time.
+    /// The local time is ambiguous or does not exist, because of a daylight saving time transition.
     #[error(
         "the clocks of {0} were changed then, so this time came twice or never; write an offset such as +01:00"
     )]
     Transition(String),
-    /// A date such as 01/02/2026.
+    /// The order of day and month is ambiguous, as in 01/02/2026.
     #[error(
         "the order of day and month is not certain; begin with the year, as in \"2026-12-28 07:56 UTC\""
     )]
     Order,
-    /// A span of months or years.
+    /// A relative time uses months or years, whose length varies.
     #[error("months and years differ in length; write for example \"30 days ago\"")]
     Calendar,
-    /// A number of another length.
+    /// The input is a number, but not a Unix time of 10 digits (seconds) or 13 digits (milliseconds).
     #[error("a Unix time has 10 digits in seconds, or 13 in milliseconds; {EXAMPLES}")]
     Number,
-    /// Anything else.
+    /// The input matches none of the supported formats.
     #[error("it is no point in time; {EXAMPLES}")]
     Unknown,
 }
 
-/// Parses a time on the command line.
+/// Parses an absolute or relative time given on the command line.
 ///
 /// # Errors
-/// A text that means no time, or several.
+/// Fails if `text` is not in a supported format or is ambiguous.
 pub fn parse(text: &str) -> Result<Timestamp, TimeError> {
     parse_at(text, Timestamp::now())
 }
@@ -64,7 +65,7 @@ fn parse_at(text: &str, now: Timestamp) -> Result<Timestamp, TimeError> {
         _ if lower == "now" => Ok(now),
         _ if is_number(whole) && is_number(fraction) => unix(whole, fraction),
         _ if lower.ends_with(" ago") => ago(&lower, now),
-        // As `date` and zkCli print it.
+        // The format that `date` and zkCli print, such as `Mon Dec 28 07:56:00 UTC 2026`.
         [_, month, day, clock, zone, year] if is_number(year) => {
             let local = strtime::parse("%Y %b %d %T", format!("{year} {month} {day} {clock}"));
             let local = local.and_then(|local| local.to_datetime());

@@ -1,29 +1,29 @@
-//! The commands: names, words and options, as `help` shows them (`ZooKeeperMain`, the classes of
-//! `org.apache.zookeeper.cli`).
+//! The table of shell commands, with their names, usage lines and options. Mirrors Apache's `ZooKeeperMain` and the
+//! classes in `org.apache.zookeeper.cli`.
 
 use super::options::{self, Group, Opt};
 
-/// What a command needs and takes.
+/// The definition of a shell command: its name, usage and accepted arguments.
 #[derive(Debug, Clone, Copy)]
 pub struct Verb {
-    /// As typed.
+    /// The command's name, which is case-sensitive.
     pub name: &'static str,
-    /// Options and words, as the usage line shows them.
+    /// The usage line without the command name, such as `[-v version] path`.
     pub usage: &'static str,
-    /// Its options.
+    /// The options that the command accepts.
     pub options: &'static [Opt],
-    /// How they go together.
+    /// Whether the command's options are mutually exclusive.
     pub group: Group,
-    /// Fewest words besides the options.
+    /// Minimum number of positional arguments.
     pub words_min: usize,
-    /// Whether the usage explains the options.
+    /// Whether the usage message also lists each option with its help text.
     pub explains: bool,
-    /// Whether its first word is a path.
+    /// Whether the first positional argument is a znode path.
     pub takes_path: bool,
 }
 
 impl Verb {
-    /// The usage line, with the options below it for some.
+    /// Returns the usage line, followed by the help for each option if `lists_options` is set.
     #[must_use]
     pub fn usage(&self) -> String {
         let line = format!("{} {}", self.name, self.usage);
@@ -74,7 +74,7 @@ const fn on_path(name: &'static str, usage: &'static str, options: &'static [Opt
 const STAT: Opt = flag("s", "Print znode stats additionally");
 const WATCH: Opt = flag("w", "Watch for changes on the znode");
 
-/// All commands, by name.
+/// All shell commands, sorted by name.
 pub const VERBS: &[Verb] = &[
     on_path(
         "addWatch",
@@ -235,13 +235,13 @@ const QUOTA_VALUES: &[Opt] = &[
     valued("B", "bytes hard quota"),
 ];
 
-/// The command with this name.
+/// Looks up a command by its case-sensitive name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Verb> {
     VERBS.iter().find(|verb| verb.name == name)
 }
 
-/// All usage lines, as zkCli lists them.
+/// Returns the output of `help`: the usage lines of all commands, in zkCli's format.
 #[must_use]
 pub fn listing() -> String {
     let mut text = String::from("quorate cli -server host:port[,host:port..][/chroot] cmd args");

@@ -1,5 +1,4 @@
-//! getAcl, setAcl, addauth, whoami, and how an ACL is written
-//! (`org.apache.zookeeper.cli.AclParser`).
+//! The commands `getAcl`, `setAcl`, `addauth` and `whoami`, and the ACL syntax of `org.apache.zookeeper.cli.AclParser`.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -13,11 +12,11 @@ use crate::stat as stat_lines;
 use zk_client::{ClientError, keeper_message};
 use zk_wire::data::perms::{LETTERS, letters};
 
-/// Reads `scheme:id:perms[,scheme:id:perms..]`; what is between the first colon and the last one is
-/// the id.
+/// Parses `scheme:id:perms[,scheme:id:perms..]`. The id is everything between an entry's first and last colon.
+/// Malformed entries are skipped with a warning.
 ///
 /// # Errors
-/// No entry that has this form.
+/// Fails with `InvalidACL` if no entry is well-formed.
 pub(super) fn parse(out: &mut Output, text: &str) -> Result<Vec<Acl>, Failure> {
     let mut acl = Vec::new();
     for entry in text.split(',') {
@@ -83,7 +82,7 @@ pub(super) async fn set_acl(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(),
     Ok(())
 }
 
-/// Sets the ACL of a node and of all below it, as far as it goes.
+/// Sets the ACL of `root` and all its descendants. Continues past znodes that fail, and returns an error at the end.
 async fn set_below(
     cx: &mut Context<'_>,
     root: &str,
@@ -102,7 +101,7 @@ async fn set_below(
                 failed.push(Value::from(path.as_str()));
             }
         }
-        // What this session may not list, it may not change either.
+        // If the children cannot be listed, for example without READ permission, the subtree is skipped silently.
         if let Ok((mut names, _)) = cx.client.children(&path, false).await {
             names.sort();
             let parent = if path == "/" { "" } else { &path };
@@ -124,7 +123,7 @@ pub(super) async fn add_auth(cx: &mut Context<'_>, parsed: &Parsed) -> Result<()
     let auth = Bytes::from(parsed.word(1).unwrap_or_default().to_owned());
     cx.out.field("scheme", scheme);
     let added = cx.client.add_auth(scheme, auth).await;
-    // A refusal ends the session, and the event tells so.
+    // Rejected credentials also end the session, which the `AuthFailed` event reports separately.
     added.map_err(|e| match e.code() {
         Some(_) => Failure::new(format!("Authentication failed for scheme {scheme}")),
         None => Failure::of(&e, None),

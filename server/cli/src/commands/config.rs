@@ -1,4 +1,4 @@
-//! config, reconfig.
+//! The commands `config` and `reconfig`, which read and change the ensemble's membership.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use crate::stat as stat_lines;
 use zk_client::NodeData;
 use zk_wire::text_file::text_of;
 
-/// The node that a failure names.
+/// Path of the configuration znode, used in error messages.
 const CONFIG_PATH: &str = "/zookeeper/config";
 
 pub(super) async fn config(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
@@ -32,8 +32,8 @@ pub(super) async fn config(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), 
     Ok(())
 }
 
-/// The version of a membership, and where its servers take clients, as far as it says so
-/// (`ConfigUtils.getClientConfigStr`).
+/// Extracts the version and the client addresses from the text of a dynamic configuration. Servers without a client
+/// address are omitted. Mirrors Apache's `ConfigUtils.getClientConfigStr`.
 fn client_servers(text: &str) -> (String, Vec<String>) {
     let (mut version, mut servers) = (String::new(), Vec::new());
     for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
@@ -102,7 +102,7 @@ pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &Parsed) -> Result<()
     Ok(())
 }
 
-/// The `server.N=..` lines of a file, separated by commas.
+/// Reads the `server.N=..` lines of `file` and joins them with commas.
 fn read_members(file: &str) -> Result<String, Failure> {
     let bad = |why: String| Failure::new(format!("Error processing {file}: {why}"));
     let text = text_of(&fs::read(file).map_err(|e| bad(e.to_string()))?);

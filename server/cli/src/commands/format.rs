@@ -1,5 +1,5 @@
-//! Data of a node as text (`PlainOutputFormatter`, `Base64OutputFormatter`,
-//! `HexDumpOutputFormatter`).
+//! Formats znode data as text. Mirrors Apache's `PlainOutputFormatter`, `Base64OutputFormatter` and
+//! `HexDumpOutputFormatter`.
 
 use std::fmt::Write as _;
 
@@ -9,30 +9,30 @@ use serde_json::Value;
 
 use crate::output::Output;
 
-/// Bytes in a line of a dump.
+/// Number of bytes per line of a hex dump.
 const DUMP_WIDTH: usize = 16;
 
-/// As UTF-8.
+/// Decodes `data` as UTF-8, replacing invalid sequences.
 #[must_use]
 pub(super) fn plain(data: &[u8]) -> String {
     String::from_utf8_lossy(data).into_owned()
 }
 
-/// As base64.
+/// Encodes `data` as standard base64 with padding.
 #[must_use]
 pub fn base64(data: &[u8]) -> String {
     BASE64_STANDARD.encode(data)
 }
 
-/// Bytes from base64.
+/// Decodes standard base64.
 ///
 /// # Errors
-/// Text that is none.
+/// Fails if `text` is not valid base64.
 pub(super) fn from_base64(text: &str) -> Result<Vec<u8>, String> {
     BASE64_STANDARD.decode(text).map_err(|e| e.to_string())
 }
 
-/// As a table of bytes in hex and as characters.
+/// Formats `data` as a hex dump with offsets and an ASCII column.
 #[must_use]
 pub(super) fn dump(data: &[u8]) -> String {
     let rule = "+--------+-------------------------------------------------+----------------+";
@@ -50,7 +50,7 @@ pub(super) fn dump(data: &[u8]) -> String {
                 _ => '.',
             })
             .collect();
-        // Writing to a string cannot fail.
+        // Writing to a `String` cannot fail.
         write!(text, "\n|{:08x}|{hex:48} |{shown:16}|", row * DUMP_WIDTH).ok();
     }
     text.push('\n');
@@ -58,7 +58,8 @@ pub(super) fn dump(data: &[u8]) -> String {
     text
 }
 
-/// Notes data for programs: as text where it is UTF-8, and always as base64; both null for null.
+/// Adds znode data to the JSON output as the fields `data` (null unless valid UTF-8) and `base64`. Both are null if the
+/// znode's data is null.
 pub(super) fn note(out: &mut Output, data: Option<&[u8]>) {
     let text = data.and_then(|data| std::str::from_utf8(data).ok());
     out.field("data", text.map_or(Value::Null, Value::from));

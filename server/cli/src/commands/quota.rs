@@ -1,5 +1,5 @@
-//! setquota, listquota, delquota: limits and counts are nodes below `/zookeeper/quota`
-//! (`org.apache.zookeeper.Quotas`, `StatsTrack`).
+//! The commands `setquota`, `listquota` and `delquota`. Limits and usage are stored in znodes under `/zookeeper/quota`,
+//! as in Apache's `Quotas` and `StatsTrack`.
 
 use bytes::Bytes;
 use serde_json::json;
@@ -14,10 +14,10 @@ use zk_client::{CreateMode, validate};
 
 const ROOT: &str = "/zookeeper/quota";
 
-/// Stands for no limit.
+/// Quota value that means "no limit".
 const NONE: i64 = -1;
 
-/// The content of a node of limits or of counts.
+/// The contents of a `zookeeper_limits` or `zookeeper_stats` znode. Mirrors Apache's `StatsTrack`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Track {
     count: i64,
@@ -34,8 +34,8 @@ impl Track {
         bytes_hard: NONE,
     };
 
-    /// Reads `count=N,bytes=N=;byteHardLimit=N;countHardLimit=N`, in any order; what is not there
-    /// is no limit.
+    /// Parses `count=N,bytes=N=;byteHardLimit=N;countHardLimit=N`, with the keys in any order. A missing key means no
+    /// limit.
     fn parse(data: &[u8]) -> Self {
         let text = format::plain(data);
         let mut track = Self::UNLIMITED;
@@ -64,7 +64,7 @@ impl Track {
         }
     }
 
-    /// As shown and kept; counts have no hard limits and then no second part.
+    /// Formats as `count=N,bytes=N`, followed by the hard limits only if one is set. Usage statistics never have any.
     fn text(&self) -> String {
         let soft = format!("count={},bytes={}", self.count, self.bytes);
         if self.count_hard == NONE && self.bytes_hard == NONE {
@@ -179,7 +179,7 @@ pub(super) async fn set(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Fai
     Ok(())
 }
 
-/// Creates a node that may be there already.
+/// Creates a persistent znode with an open ACL. Returns `false` if it already exists.
 async fn make(cx: &mut Context<'_>, path: &str, data: Option<String>) -> Result<bool, Failure> {
     let data = data.map(Bytes::from);
     let mode = CreateMode::Persistent;
@@ -222,7 +222,7 @@ async fn write_limits(cx: &mut Context<'_>, path: &str, wanted: Track) -> Result
     Ok(())
 }
 
-/// No node below may have a quota.
+/// Fails if a descendant of `path` has a quota, because quotas cannot be nested.
 async fn check_below(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
     let own = limits_at(path);
     let mut todo = vec![format!("{ROOT}{}", path.trim_end_matches('/'))];
@@ -244,7 +244,7 @@ async fn check_below(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// No node above may have a quota.
+/// Fails if an ancestor of `path` has a quota, because quotas cannot be nested.
 async fn check_above(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
     let mut above = path;
     while let Some((parent, _)) = above
@@ -292,7 +292,7 @@ pub(super) async fn delete(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), 
         let child = format!("{holder}/{name}");
         cx.client.delete(&child, -1).await.at(&child)?;
     }
-    // What is left above without a use goes, too.
+    // Delete the quota's znode and any ancestors under `/zookeeper/quota` that are now empty.
     while holder != ROOT {
         let (names, _) = cx.client.children(&holder, false).await.at(&holder)?;
         if !names.is_empty() {

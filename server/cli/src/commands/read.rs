@@ -1,4 +1,4 @@
-//! ls, get, stat, getEphemerals, getAllChildrenNumber.
+//! The read commands: `ls`, `get`, `stat`, `getEphemerals` and `getAllChildrenNumber`.
 
 use serde_json::Value;
 use zk_wire::client::ErrorCode;
@@ -9,7 +9,7 @@ use crate::options::Parsed;
 use crate::stat as stat_lines;
 use zk_client::ClientError;
 
-/// Older forms end in a word that asks for a watch.
+/// Supports zkCli's deprecated `<command> path [watch]` syntax: treats a second argument as `-w` and prints a warning.
 fn accept_watch_word(cx: &mut Context<'_>, parsed: &mut Parsed, new: &str) {
     if parsed.words.len() > 1 {
         let name = cx.verb.name;
@@ -38,7 +38,8 @@ pub(super) async fn ls(cx: &mut Context<'_>, mut parsed: Parsed) -> Result<(), F
     Ok(())
 }
 
-/// Prints a path and all below it: the children of a node together, then what is below each.
+/// Implements `ls -R`: prints `root` and all its descendants. All children of a znode are printed before descending
+/// into each.
 async fn subtree(cx: &mut Context<'_>, root: &str, watch: bool) -> Result<(), Failure> {
     cx.client.get_data(root, watch).await.at(root)?;
     let mut all = vec![Value::from(root)];
@@ -47,7 +48,7 @@ async fn subtree(cx: &mut Context<'_>, root: &str, watch: bool) -> Result<(), Fa
     while let Some(path) = todo.pop() {
         let mut names = match cx.client.children(&path, watch).await {
             Ok((names, _)) => names,
-            // It went while this walked.
+            // The znode was deleted during the traversal.
             Err(e) if e.is(ErrorCode::NoNode) => continue,
             Err(e) => return Err(Failure::of(&e, Some(&path))),
         };

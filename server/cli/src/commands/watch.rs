@@ -1,4 +1,4 @@
-//! addWatch, removewatches.
+//! The commands `addWatch` and `removewatches`.
 
 use super::Context;
 use crate::failure::{AtPath, Failure};

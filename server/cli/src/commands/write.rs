@@ -1,4 +1,4 @@
-//! create, set, delete, deleteall.
+//! The write commands: `create`, `set`, `delete` and `deleteall`.
 
 use bytes::Bytes;
 use zk_wire::Acl;
@@ -10,11 +10,10 @@ use crate::options::Parsed;
 use crate::stat as stat_lines;
 use zk_client::{CreateMode, validate};
 
-/// Longest time to live that fits into a node with the server's number, ms
-/// (`EphemeralType.TTL.maxValue`).
+/// Maximum TTL in milliseconds: the 40 bits that `ephemeralOwner` has for it (Apache's `EphemeralType.TTL.maxValue`).
 const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
-/// Nodes that deleteall deletes at once when nothing else is said.
+/// Default number of znodes that `deleteall` deletes per multi request.
 const BATCH_DEFAULT: usize = 1000;
 
 fn create_mode(parsed: &Parsed) -> Result<CreateMode, Failure> {
@@ -121,7 +120,7 @@ pub(super) async fn delete_all(cx: &mut Context<'_>, parsed: &Parsed) -> Result<
         }
     };
     validate(root, false).map_err(Failure::new)?;
-    // Level by level, so that from the end on every node comes before its parent.
+    // Collect the paths breadth-first, so that in reverse order every znode precedes its parent.
     let mut all = vec![root.to_owned()];
     let mut next = 0;
     while let Some(path) = all.get(next).cloned() {
