@@ -1,8 +1,8 @@
-//! `zoo.cfg` text to typed settings, at the start, and those of `runtime` while the server runs.
+//! Parses `zoo.cfg` into typed settings at startup. The keys in `runtime` can also be reloaded while the server runs.
 //!
-//! Every key that Apache ZooKeeper 3.9 knows is either obeyed, or named in a warning as one without
-//! meaning or not supported yet, or refused when ignoring it would be unsafe. A bad value is refused
-//! with its file, line, key and a remedy. Nothing outside of this module reads keys.
+//! Every key of Apache ZooKeeper 3.9 is handled in one of three ways: it is honored, it is ignored with a warning (not
+//! applicable, or not supported yet), or it is rejected because ignoring it would be unsafe. The error for an invalid
+//! value gives the file, line, key and a remedy. No code outside this module reads configuration keys.
 
 mod audit;
 mod auth;

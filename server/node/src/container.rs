@@ -1,8 +1,8 @@
-//! `quorate container`: lets the drop-in images stand in for other ZooKeeper images.
+//! Implements `quorate container`, which lets the drop-in images replace other ZooKeeper images.
 //!
-//! Each flavor translates the environment variables of one image into the files that this image would have written. The
-//! files stay valid for Apache's server, so that the old image can be put back. The translation is pure; only
-//! [`Setup::write`] touches the disk. The scripts in `deploy/drop-in` call this command and then `quorate serve`.
+//! Each flavor translates the environment variables of one image into the files that the original image would have
+//! written. The files remain valid for Apache ZooKeeper, so that users can roll back to the original image. Only
+//! [`Setup::write`] writes to disk. The scripts in `deploy/drop-in` run this command and then `quorate serve`.
 
 mod bitnami;
 mod confluent;
@@ -26,7 +26,7 @@ use crate::config::{BindAddress, ConfigError, Flags, Settings};
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 const ANSWER_LEN_MAX: u64 = 64 * 1024;
 
-/// The subcommands.
+/// The subcommands of `quorate container`.
 #[derive(Debug, Subcommand)]
 pub enum Container {
     /// Write zoo.cfg and myid from the environment variables of another image
@@ -41,10 +41,10 @@ pub enum Container {
     },
 }
 
-/// An image that can be replaced.
+/// A third-party ZooKeeper image that a drop-in image can replace.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub enum Flavor {
-    /// The official image, zookeeper
+    /// The official `zookeeper` image on Docker Hub
     Official,
     /// bitnami/zookeeper
     Bitnami,
@@ -52,35 +52,36 @@ pub enum Flavor {
     Confluent,
 }
 
-/// Why a container cannot start, or has no status.
+/// An error from `quorate container configure` or `quorate container status`.
 #[derive(Debug, Error)]
 pub enum ContainerError {
-    /// A variable has a bad value, or is missing. The message never has the value.
+    /// An environment variable is invalid or missing. The message omits the value, which may be a secret.
     #[error("{name}: {why}")]
     Variable {
-        /// Its name.
+        /// The name of the environment variable.
         name: String,
-        /// The fault and its remedy.
+        /// The problem and how to fix it.
         why: String,
     },
     /// A file cannot be read or written.
     #[error("{}: {source}; check that the container's user may write to this directory", path.display())]
     Io {
-        /// The file or directory.
+        /// The path of the file that could not be read or written.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// `zoo.cfg` is not valid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The server did not report a mode.
+    /// The server could not be queried, or its `srvr` response had no `Mode:` line.
     #[error("no status: {0}")]
     Status(String),
 }
 
 impl Flavor {
-    /// The files, and the names of variables that have no effect.
+    /// Translates the environment into the files to write. Also returns the names of this image's variables that are
+    /// ignored.
     fn translate(self, mut variables: Variables) -> Result<(Setup, Vec<String>), ContainerError> {
         let (setup, prefix) = match self {
             Self::Official => (official::setup(&mut variables)?, "ZOO_"),
@@ -91,10 +92,10 @@ impl Flavor {
     }
 }
 
-/// Runs a subcommand.
+/// Runs a `quorate container` subcommand.
 ///
 /// # Errors
-/// See [`ContainerError`].
+/// Fails if a variable or `zoo.cfg` is invalid, a file cannot be accessed, or the server does not report its mode.
 pub fn run(command: &Container) -> Result<(), ContainerError> {
     match command {
         Container::Configure { flavor } => {
@@ -111,7 +112,7 @@ pub fn run(command: &Container) -> Result<(), ContainerError> {
     }
 }
 
-/// The line `Mode:` of the four-letter word `srvr`.
+/// Sends the four-letter word `srvr` to the local server and returns the `Mode:` line of the response.
 fn mode(config: &Path) -> Result<String, ContainerError> {
     let settings = Settings::load(config, None, &Flags::beside(config)?)?;
     let address = match settings.client {

@@ -1,4 +1,4 @@
-//! The audit log.
+//! Audit log settings (`audit.enable`, `quorate.audit.*`).
 
 use std::path::PathBuf;
 
@@ -6,18 +6,18 @@ use super::error::ConfigError;
 use super::reader::Reader;
 use super::settings::to_usize;
 
-/// Where the audit log goes.
+/// The destination and rotation limits of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditSettings {
-    /// `quorate.audit.file`; `None`: to standard error, among the lines of the log.
+    /// `quorate.audit.file`. If `None`, audit records go to standard error with the server log.
     pub file: Option<PathBuf>,
-    /// `quorate.audit.fileBytesMax`: a file that is longer is put aside.
+    /// `quorate.audit.fileBytesMax`: the size at which the audit file is rotated.
     pub file_bytes_max: u64,
-    /// `quorate.audit.filesMax`: files that are kept, with the one that is written.
+    /// `quorate.audit.filesMax`: the number of audit files to keep, including the active file.
     pub files_max: usize,
 }
 
-/// `None` without `audit.enable`.
+/// Reads the audit settings. Returns `None` unless `audit.enable=true`.
 pub(super) fn read(r: &Reader) -> Result<Option<AuditSettings>, ConfigError> {
     const FILE: &str = "quorate.audit.file";
     let on = r.flag("audit.enable", false)?;

@@ -1,7 +1,7 @@
-//! Who clients can be, and what they must prove.
+//! Authentication settings for clients and for server-to-server connections.
 //!
-//! Source: `ProviderRegistry`, `DigestAuthenticationProvider`, `SASLAuthenticationProvider`,
-//! `X509AuthenticationProvider`, `AuthenticationHelper` of Apache ZooKeeper 3.9.
+//! Mirrors `ProviderRegistry`, `DigestAuthenticationProvider`, `SASLAuthenticationProvider`,
+//! `X509AuthenticationProvider` and `AuthenticationHelper` of Apache ZooKeeper 3.9.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -20,10 +20,10 @@ use super::password_files::{self, USERS_DIR_KEY};
 use super::reader::Reader;
 use crate::text_file::text_of;
 
-/// Names the file of the users of SASL.
+/// The configuration key for the path of the JAAS file, which defines the SASL users.
 pub const JAAS_KEY: &str = "java.security.auth.login.config";
 
-/// What the keys begin with that say what the users in that file are, and to whom.
+/// Prefixes of the keys that determine which SASL credentials are loaded and how they are used.
 const ABOUT_USERS: [&str; 5] = [
     JAAS_KEY,
     USERS_DIR_KEY,
@@ -32,28 +32,28 @@ const ABOUT_USERS: [&str; 5] = [
     "sasl.serverconfig",
 ];
 
-/// Whether this key, without `zookeeper.`, says what the users of SASL are.
+/// Whether `key` (without the `zookeeper.` prefix) affects the SASL users of clients or servers.
 #[must_use]
 pub fn is_about_users(key: &str) -> bool {
     ABOUT_USERS.iter().any(|start| key.starts_with(start))
 }
 
-/// The contents of the files with logins, to notice their changes.
+/// The contents of the credential files, kept so that a reload can detect changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LoginFiles {
     /// The text of the JAAS file.
     pub jaas: Option<Secret>,
-    /// The directory of SASL users.
+    /// Passwords by SASL user name, from the directory `quorate.sasl.usersDir`.
     pub users: Option<BTreeMap<String, Secret>>,
-    /// The password of the super user.
+    /// The superuser's password, from `quorate.superPasswordFile`.
     pub super_password: Option<Secret>,
 }
 
 impl LoginFiles {
-    /// Reads the files that this text of `zoo.cfg` names.
+    /// Reads the credential files that `text`, the contents of `zoo.cfg`, refers to.
     ///
     /// # Errors
-    /// One cannot be read.
+    /// Fails if a file cannot be read, or if a password file is malformed.
     pub fn read(path: &Path, flags: &Flags, text: &str) -> Result<Self, ConfigError> {
         let r = Reader::new(path, text, flags);
         Ok(Self {
@@ -64,7 +64,7 @@ impl LoginFiles {
     }
 }
 
-/// Schemes by the class that `authProvider.N` names.
+/// Maps each provider class that `authProvider.N` accepts to its authentication scheme.
 const PROVIDERS: [(&str, &str); 5] = [
     ("SASLAuthenticationProvider", "sasl"),
     ("X509AuthenticationProvider", "x509"),
@@ -73,10 +73,10 @@ const PROVIDERS: [(&str, &str); 5] = [
     ("EnsembleAuthenticationProvider", "ensemble"),
 ];
 
-/// Where Apache keeps its providers.
+/// The Java package of Apache's authentication providers.
 const PROVIDER_PACKAGE: &str = "org.apache.zookeeper.server.auth.";
 
-/// Reads all of it; a TLS port brings the scheme `x509` with it.
+/// Reads the client authentication settings. A secure client port implicitly enables the `x509` scheme.
 pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, ConfigError> {
     let text = |key| r.text(key).map(str::to_owned);
     let schemes = schemes(r, has_secure_port)?;
@@ -112,8 +112,8 @@ pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, Co
     })
 }
 
-/// Digest identities that are super: the one of the people, and those of the operator, which are two while
-/// it changes its password.
+/// Collects the digest identities with superuser rights: `superDigest`, `quorate.superPasswordFile` and
+/// `quorate.operatorDigest`. The last lists two digests while the Kubernetes operator rotates its password.
 fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
     const OPERATOR: &str = "quorate.operatorDigest";
     let of_people = r.text("DigestAuthenticationProvider.superDigest");
@@ -215,36 +215,36 @@ fn digest_algorithm(r: &Reader) -> Result<DigestAlgorithm, ConfigError> {
     }
 }
 
-/// How servers prove to each other who they are.
+/// SASL authentication between servers (`quorum.auth.*`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAuthSettings {
-    /// `quorum.auth.learnerRequireSasl`: by what this server proves who it is when it dials.
+    /// The credentials for outbound connections. `None` unless `quorum.auth.learnerRequireSasl` is set.
     pub dialing: Option<Dialing>,
-    /// `quorum.auth.serverRequireSasl`: who connects must prove who it is.
+    /// `quorum.auth.serverRequireSasl`: whether connecting servers must authenticate.
     pub required: bool,
-    /// How those who connect prove it.
+    /// The credentials against which connecting servers are verified.
     pub accepting: Accepting,
 }
 
-/// By what this server proves who it is.
+/// The credentials with which this server authenticates to other servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dialing {
-    /// Name and password.
+    /// A DIGEST-MD5 user name and password.
     DigestMd5(String, Secret),
-    /// A ticket.
+    /// A Kerberos service ticket, obtained with this server's keytab.
     Kerberos(Arc<LearnerKerberos>),
 }
 
-/// How others prove who they are.
+/// The mechanism and credentials used to authenticate servers that connect to this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Accepting {
-    /// By names and passwords.
+    /// DIGEST-MD5, with the accepted passwords by user name.
     DigestMd5(BTreeMap<String, Secret>),
-    /// By tickets for this service.
+    /// Kerberos, accepting tickets issued for the given service principal.
     Kerberos(Arc<ServiceKerberos>),
 }
 
-/// Reads it; `None` without `quorum.auth.enableSasl`.
+/// Reads the server-to-server SASL settings. Returns `None` unless `quorum.auth.enableSasl` is set.
 pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigError> {
     const ENABLE: &str = "quorum.auth.enableSasl";
     const LEARNER: &str = "quorum.auth.learnerRequireSasl";
@@ -307,7 +307,7 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
     }))
 }
 
-/// The JAAS file and its text; `None` when none is named.
+/// Returns the path and text of the JAAS file, or `None` if no JAAS file is configured.
 fn jaas_text(r: &Reader) -> Result<Option<(PathBuf, String)>, ConfigError> {
     let Some(file) = r.text(JAAS_KEY) else {
         return Ok(None);
@@ -324,7 +324,8 @@ fn jaas_text(r: &Reader) -> Result<Option<(PathBuf, String)>, ConfigError> {
     Ok(Some((path, text_of(&raw))))
 }
 
-/// The JAAS file, and its section about clients.
+/// Returns the path of the JAAS file and its section for client logins (`Server` by default), or `None` if no JAAS file
+/// is configured.
 fn of_clients(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigError> {
     let Some((path, text)) = jaas_text(r)? else {
         return Ok(None);
@@ -334,7 +335,8 @@ fn of_clients(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigEr
     Ok(Some((path, section)))
 }
 
-/// The users of the JAAS file and of the directory, which wins; `None`: clients do not log in by DIGEST-MD5.
+/// Merges the DIGEST-MD5 users of the JAAS file and of `quorate.sasl.usersDir`; the directory takes precedence. Returns
+/// `None` if clients cannot use DIGEST-MD5.
 fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let super_password = r.text("SASLAuthenticationProvider.superPassword");
     let of_directory = password_files::users(r)?;
@@ -365,7 +367,8 @@ fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigErro
     Ok(Some(users))
 }
 
-/// How clients log in by Kerberos; `None`: they do not.
+/// Reads the Kerberos settings for client logins. Returns `None` if the JAAS file does not configure Kerberos for
+/// clients.
 pub(super) fn read_kerberos(r: &Reader) -> Result<Option<Arc<ClientKerberos>>, ConfigError> {
     let Some((path, Some(section))) = of_clients(r)? else {
         return Ok(None);

@@ -1,9 +1,10 @@
-//! The files of the members: `<zoo.cfg>.dynamic.<version>`, `.dynamic.next` for what is proposed, and
-//! `zoo.cfg` itself, which points to the former.
+//! Persists the membership in Apache's dynamic configuration files. `<zoo.cfg>.dynamic.<version>` holds the committed
+//! config, `<zoo.cfg>.dynamic.next` holds the proposed config, and `zoo.cfg` is rewritten to point to the committed
+//! file.
 //!
-//! Source: `QuorumPeerConfig.writeDynamicConfig` and `editStaticConfig` of Apache ZooKeeper 3.9. Other
-//! than there, comments and the order of the lines of `zoo.cfg` stay. With `quorate.members.file` none of
-//! these is written, but that file (`super::members_file`).
+//! Mirrors `QuorumPeerConfig.writeDynamicConfig` and `editStaticConfig` of Apache ZooKeeper 3.9, but preserves the
+//! comments and line order of `zoo.cfg`. If `quorate.members.file` is set, the membership is written to that file
+//! instead (see `super::members_file`).
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -20,15 +21,15 @@ use super::members_file;
 use super::settings::{Mode, Settings};
 use crate::text_file::text_of;
 
-/// Writes the files of one server.
+/// Writes membership changes to this server's configuration files.
 #[derive(Debug)]
 pub struct ConfigFiles {
-    /// `zoo.cfg`.
+    /// The absolute path of `zoo.cfg`.
     path: PathBuf,
-    /// The file that is written instead.
+    /// `quorate.members.file`. If set, it is written instead of `zoo.cfg` and the dynamic files.
     members: Option<PathBuf>,
     sid: Sid,
-    /// The version that is written down.
+    /// The version of the newest committed config on disk.
     version: i64,
 }
 
@@ -38,18 +39,18 @@ pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Where the config is that was proposed last.
+/// Returns the path of the file that holds the last proposed config.
 fn next_path(path: &Path) -> PathBuf {
     with_suffix(path, ".dynamic.next")
 }
 
-/// What was proposed last, if there is such a file and it can be read.
+/// Reads the last proposed config. Returns `None` if its file is missing, unreadable or invalid.
 pub(super) fn read_next(path: &Path) -> Option<Membership> {
     let raw = fs::read(next_path(path)).ok()?;
     Membership::parse(&text_of(&raw)).ok()
 }
 
-/// Replaces a file at once.
+/// Replaces a file atomically and durably (write a temporary file, fsync, rename, fsync the directory).
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
     let temporary = with_suffix(path, ".tmp");
@@ -66,7 +67,8 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     write().map_err(named)
 }
 
-/// The lines that go when the members are in a file of their own, where the own one says `client`.
+/// Whether a `zoo.cfg` property must be removed when the membership moves to a dynamic file. `client` is the client
+/// address in this server's `server.N` line.
 fn is_of_members(Property { key, value, .. }: &Property, client: Option<&HostPort>) -> bool {
     match key.as_str() {
         "clientPort" => client.is_some(),
@@ -83,7 +85,7 @@ fn is_of_members(Property { key, value, .. }: &Property, client: Option<&HostPor
     }
 }
 
-/// `zoo.cfg` without its members, pointing to their file with its last line.
+/// Returns the text of `zoo.cfg` with the membership lines removed and a `dynamicConfigFile` line appended.
 fn pointing_to(text: &str, dynamic: &Path, client: Option<&HostPort>) -> String {
     let gone: Vec<(usize, usize)> = properties::spans(text)
         .into_iter()
@@ -103,7 +105,7 @@ fn pointing_to(text: &str, dynamic: &Path, client: Option<&HostPort>) -> String 
 }
 
 impl ConfigFiles {
-    /// The files of a member; `None` without an ensemble.
+    /// Creates the writer for an ensemble member. Returns `None` for a standalone server.
     #[must_use]
     pub fn new(settings: &Settings) -> Option<Self> {
         let Mode::Ensemble { sid, membership } = &settings.mode else {
@@ -117,10 +119,10 @@ impl ConfigFiles {
         })
     }
 
-    /// Writes down what is in force and what is proposed.
+    /// Persists the committed config if it is new, and writes or removes the file of the proposed config.
     ///
     /// # Errors
-    /// The file that cannot be written.
+    /// Fails if a file cannot be written or removed.
     pub fn write(&mut self, configs: &Configs) -> io::Result<()> {
         if let Some(file) = &self.members {
             members_file::write(file, configs, self.version)?;

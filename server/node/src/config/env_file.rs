@@ -1,32 +1,33 @@
-//! Evaluates the assignments of a shell script, such as `java.env`, without running anything.
+//! Evaluates the variable assignments of a shell script, such as `java.env`, without executing any command.
 //!
-//! It understands quotes, `export`, `+=`, `$NAME`, `${NAME}` and `${NAME:-default}`. Other statements, and all within
-//! conditions, loops and functions, are skipped and reported.
+//! Supports quotes, `export`, `+=`, `$NAME`, `${NAME}` and `${NAME:-default}`. Other statements, and everything inside
+//! conditionals, loops and functions, are skipped and reported.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Stands in a value for a part that only a shell could compute, or for an unset variable.
+/// Placeholder for a part of a value that cannot be evaluated, such as a command substitution or an unset variable.
 pub(super) const UNKNOWN: char = '\0';
 
-/// A longer value is unknown. Each assignment can double one.
+/// Maximum length of a variable's value in bytes; longer values become `UNKNOWN`. Without a limit, each assignment
+/// could double the length.
 const VALUE_LEN_MAX: usize = 1 << 16;
 
 type Input<'a> = Peekable<Chars<'a>>;
 
-/// The variables.
+/// A minimal shell interpreter that tracks variable assignments on top of the process environment.
 pub(super) struct Shell<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
-    /// Each value with the file that has assigned it last.
+    /// Maps each assigned variable to the file that last assigned it and to its value.
     assigned: BTreeMap<String, (&'static str, String)>,
 }
 
-/// One simple command.
+/// A simple shell command, split into expanded words.
 #[derive(Debug, Default)]
 struct Statement {
     words: Vec<String>,
-    /// Whether it ends with `&&`, `||`, `|` or `&`.
+    /// Whether the statement ends with `&&`, `||`, `|` or `&`.
     is_chained: bool,
 }
 
@@ -34,7 +35,7 @@ fn is_of_name(c: &char) -> bool {
     c.is_ascii_alphanumeric() || *c == '_'
 }
 
-/// The name and value of an assignment, and whether it appends.
+/// Parses `NAME=value` or `NAME+=value` into the name, the value and whether the assignment appends.
 fn assignment(word: &str) -> Option<(&str, &str, bool)> {
     let (target, value) = word.split_once('=')?;
     let name = target.strip_suffix('+').unwrap_or(target);
@@ -45,7 +46,8 @@ fn assignment(word: &str) -> Option<(&str, &str, bool)> {
     ))
 }
 
-/// Takes the text up to the bracket that closes one that is open.
+/// Consumes the input through the matching `close` delimiter and returns the enclosed text. The caller has already
+/// consumed `open`.
 fn enclosed(input: &mut Input<'_>, open: char, close: char) -> String {
     let mut depth = 1_usize;
     let is_inside = |c: &char| {
@@ -63,7 +65,7 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// The file that has assigned a variable, and its value.
+    /// Returns the file that last assigned the variable `name`, and the assigned value.
     pub(super) fn assigned(&self, name: &str) -> Option<(&'static str, &str)> {
         self.assigned
             .get(name)
@@ -75,7 +77,7 @@ impl<'a> Shell<'a> {
         assigned.or_else(|| (self.environment)(name))
     }
 
-    /// Evaluates a script. Returns the line numbers and texts of the statements that it has skipped.
+    /// Evaluates a script. Returns the line number and text of each skipped statement.
     pub(super) fn run(&mut self, file: &'static str, text: &str) -> Vec<(usize, String)> {
         let (mut skipped, mut depth, mut follows_chain) = (Vec::new(), 0_usize, false);
         let mut input = text.chars().peekable();
@@ -102,7 +104,7 @@ impl<'a> Shell<'a> {
                 let value = match (is_certain && is_plain, appends) {
                     (true, false) => value.to_owned(),
                     (true, true) => self.value(name).unwrap_or_default() + value,
-                    // The options so far stay, and the statement is reported.
+                    // Keep the JVM flags collected so far. The skipped statement is reported below.
                     (false, _) if name.ends_with("JVMFLAGS") => continue,
                     (false, _) => UNKNOWN.into(),
                 };
@@ -151,7 +153,7 @@ impl<'a> Shell<'a> {
         statement
     }
 
-    /// The value of what follows a dollar sign.
+    /// Parses and evaluates the expansion that follows a `$`. Returns `UNKNOWN` if it cannot be evaluated.
     fn expansion(&self, input: &mut Input<'_>) -> String {
         let value = match input.next_if(|c| matches!(c, '(' | '{')) {
             Some('(') => {

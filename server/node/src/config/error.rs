@@ -1,10 +1,10 @@
-//! What can be wrong with the configuration, always with the place and the remedy.
+//! Configuration errors. Each message gives the location of the problem and a remedy.
 
 use std::path::PathBuf;
 
 use thiserror::Error;
 
-/// A configuration that the server does not start with.
+/// A configuration problem that prevents the server from starting.
 #[derive(Debug, Error)]
 pub enum ConfigError {
     /// A file cannot be read or written.
@@ -12,113 +12,113 @@ pub enum ConfigError {
     Io {
         /// Path of the file or directory.
         path: PathBuf,
-        /// What was tried.
+        /// The operation that failed, such as `read`.
         op: &'static str,
-        /// As the system says it.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// A value that cannot be used.
+    /// A line of a configuration file has an invalid value.
     #[error("{}:{line}: {key}={value}: {why}", path.display())]
     BadValue {
-        /// The file.
+        /// The configuration file that contains the invalid value.
         path: PathBuf,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
-        /// The key as written.
+        /// The key as spelled in the file.
         key: String,
-        /// The value as written.
+        /// The value as written in the file, with secrets redacted.
         value: String,
-        /// What is wrong and what to write instead.
+        /// The problem and how to fix it.
         why: String,
     },
-    /// A value of a `-D` definition that cannot be used.
+    /// A `-D` system property has an invalid value.
     #[error("{variable}: -D{name}={value}: {why}")]
     BadFlag {
-        /// The environment variable.
+        /// The environment variable or script that defines the system property.
         variable: &'static str,
-        /// The property as written.
+        /// The property name as written after `-D`.
         name: String,
-        /// The value as written; hidden when it may be a secret.
+        /// The property value, with secrets redacted.
         value: String,
-        /// What is wrong and what to write instead.
+        /// The problem and how to fix it.
         why: String,
     },
-    /// A JAAS file that is no use.
+    /// The JAAS file is invalid.
     #[error("{}:{line}: {why}", path.display())]
     Jaas {
-        /// The file.
+        /// The path of the JAAS file.
         path: PathBuf,
-        /// Counted from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong and what to write instead.
+        /// The problem and how to fix it.
         why: String,
     },
-    /// A key that must be there is not.
+    /// A required key is not set.
     #[error("{}: {key} is not set; {remedy}", path.display())]
     MissingKey {
-        /// The file.
+        /// The configuration file that lacks the key.
         path: PathBuf,
-        /// Name of the setting.
+        /// The name of the missing key.
         key: &'static str,
-        /// What to write.
+        /// Advice on how to set the key.
         remedy: &'static str,
     },
-    /// Keys that contradict each other.
+    /// Settings contradict each other.
     #[error("{}: {why}", path.display())]
     Contradiction {
-        /// The file.
+        /// The file that contains the conflicting settings.
         path: PathBuf,
-        /// Which, and what to do.
+        /// The conflict and how to resolve it.
         why: String,
     },
-    /// The file of the members is no use.
+    /// The file named by `dynamicConfigFile` is unreadable or invalid.
     #[error("{source}; copy {} from another member, where it is the same", path.display())]
     Members {
-        /// The file.
+        /// The path of the dynamic configuration file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The error from reading or parsing the dynamic configuration file.
         source: Box<ConfigError>,
     },
-    /// The file that `quorate.members.file` names is no use.
+    /// The file named by `quorate.members.file` is invalid.
     #[error("{}: {why}; remove this file to use the server lines of zoo.cfg", path.display())]
     MembersFile {
-        /// The file.
+        /// The path of the members file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The reason why the members file was rejected.
         why: String,
     },
-    /// `--pod-host` is no host.
+    /// The value of `--pod-host` is neither a host name nor an IP address.
     #[error(
         "--pod-host {host:?} is neither a host name nor an address; give the DNS name of this pod"
     )]
     PodHost {
-        /// The beginning of it.
+        /// The rejected value, truncated to the maximum length of a host name.
         host: String,
     },
-    /// `myid` is absent, unreadable or another server's.
+    /// The `myid` file is missing, malformed or belongs to another server, or the pod name yields no valid id.
     #[error("{}: {why}", path.display())]
     MyId {
-        /// The file.
+        /// The path of the `myid` file.
         path: PathBuf,
-        /// What is wrong and what to do.
+        /// The problem and how to fix it.
         why: String,
     },
-    /// The own id has no `server.N` line.
+    /// No `server.N` line matches this server's id.
     #[error("{}: there is no server.{sid} line for the id in {}; {remedy}", path.display(), myid.display())]
     NotAMember {
-        /// The file with the server lines.
+        /// The file that contains the `server.N` lines.
         path: PathBuf,
-        /// The id.
+        /// This server's id.
         sid: i64,
-        /// Where the id comes from.
+        /// The path of the `myid` file.
         myid: PathBuf,
-        /// What to do.
+        /// Advice on how to fix the configuration.
         remedy: &'static str,
     },
 }
 
 impl ConfigError {
-    /// The exit code that Apache ZooKeeper uses for this.
+    /// Returns the process exit code that Apache ZooKeeper uses for this kind of error.
     #[must_use]
     pub fn exit_code(&self) -> i32 {
         match self {

@@ -1,7 +1,7 @@
-//! Java system properties: `-Dname=value` in `SERVER_JVMFLAGS` and `JVMFLAGS`.
+//! Collects Java system properties (`-Dname=value`) from `SERVER_JVMFLAGS` and `JVMFLAGS`.
 //!
-//! Source: `zkServer.sh` and `zkEnv.sh` of Apache ZooKeeper 3.9, which put `SERVER_JVMFLAGS` before
-//! `JVMFLAGS` on the command line of the Java server, where the last of two definitions wins.
+//! Mirrors `zkServer.sh` and `zkEnv.sh` of Apache ZooKeeper 3.9. They put `SERVER_JVMFLAGS` before `JVMFLAGS` on the
+//! Java command line, where the last definition of a property wins.
 
 use std::path::Path;
 
@@ -10,10 +10,10 @@ use super::error::ConfigError;
 use super::reader::{Reader, bare};
 use super::settings::read_text;
 
-/// The files beside `zoo.cfg` that Apache's scripts run, in their order.
+/// The scripts in the directory of `zoo.cfg` that Apache's start scripts source, in order.
 const FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 
-/// Beginnings of the options that people rely on, and that only a Java machine obeys.
+/// Prefixes of JVM options that users may depend on but that have no effect without a JVM. They cause a warning.
 const JAVA_ONLY: [&str; 11] = [
     "-javaagent",
     "-agentlib",
@@ -28,7 +28,8 @@ const JAVA_ONLY: [&str; 11] = [
     "-Djdk.tls.",
 ];
 
-/// Beginnings of the keys without which a server would run with less protection.
+/// Prefixes of security-related keys. Startup fails if the `-D` value of such a key cannot be evaluated and the key is
+/// not set elsewhere.
 const PROTECTIONS: [&str; 9] = [
     "admin.",
     "authProvider.",
@@ -41,42 +42,43 @@ const PROTECTIONS: [&str; 9] = [
     "ssl",
 ];
 
-/// The variables, the one that wins last.
+/// The environment variables that hold JVM flags, in increasing order of precedence.
 const VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 
-/// One `-Dname=value`.
+/// A Java system property, defined as `-Dname=value`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Flag {
-    /// The variable or the file that it stands in.
+    /// The environment variable or script that defines the property.
     pub variable: &'static str,
-    /// As written, with the prefix that it may have.
+    /// The property name as written, including any `zookeeper.` prefix.
     pub name: String,
-    /// Without quotes around it.
+    /// The property value, with surrounding quotes removed.
     pub value: String,
 }
 
-/// The value may be a password.
+/// Omits the value, which may be a password.
 impl std::fmt::Debug for Flag {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "-D{} in {}", self.name, self.variable)
     }
 }
 
-/// The options for the Java machine.
+/// The JVM options that Apache's start scripts would pass to the server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Flags {
-    /// Later ones win.
+    /// The `-D` properties in command-line order. Later definitions override earlier ones.
     pub(super) definitions: Vec<Flag>,
-    /// The files and names of the definitions that only a shell could evaluate.
+    /// The source file and name of each `-D` property that only a real shell could evaluate.
     unevaluated: Vec<(&'static str, String)>,
     warnings: Vec<String>,
 }
 
 impl Flags {
-    /// Those of `zookeeper-env.sh` and `java.env` beside `config`, and those of the environment, which win.
+    /// Collects the JVM flags from `zookeeper-env.sh` and `java.env` in the directory of `config`, and from the
+    /// environment. The environment takes precedence.
     ///
     /// # Errors
-    /// One of the files exists and cannot be read.
+    /// Fails if one of the scripts exists but cannot be read.
     pub fn beside(config: &Path) -> Result<Self, ConfigError> {
         let directory = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
         let directory = directory.parent().unwrap_or(config);
@@ -93,7 +95,7 @@ impl Flags {
         }))
     }
 
-    /// Those of the variables that `look_up` knows.
+    /// Collects the JVM flags from the environment variables that `look_up` provides, without reading any script.
     #[must_use]
     pub fn collect(look_up: impl Fn(&str) -> Option<String>) -> Self {
         Self::with_files(&[], look_up)
@@ -141,13 +143,13 @@ impl Flags {
 
     fn add(&mut self, variable: &'static str, text: &str) {
         let mut java_only = Vec::new();
-        // An unknown part at the start of a word is usually the unset variable itself.
+        // Strip leading placeholders: they usually come from an unset `$JVMFLAGS`, as in `JVMFLAGS="$JVMFLAGS ..."`.
         for word in words(text)
             .into_iter()
             .map(|word| word.trim_start_matches(UNKNOWN))
         {
             if JAVA_ONLY.iter().any(|start| word.starts_with(start)) {
-                // The rest may have a password.
+                // Report only the option name, because its arguments may contain a password.
                 java_only.extend(word.split(['=', ':']).next());
             } else if let Some(definition) = word.strip_prefix("-D") {
                 let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
@@ -168,10 +170,10 @@ impl Flags {
         }
     }
 
-    /// The warnings about options without effect.
+    /// Returns warnings about JVM options that are ignored.
     ///
     /// # Errors
-    /// A protection could not be evaluated, and `r` has no other value for it.
+    /// Fails if a security-related property could not be evaluated and `r` has no other value for it.
     pub(super) fn judge(&self, r: &Reader) -> Result<Vec<String>, ConfigError> {
         let mut warnings = self.warnings.clone();
         for (file, name) in self
@@ -200,10 +202,10 @@ fn is_of_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
-/// Splits at white space, except inside of quotes that begin a word or the value after `=`.
+/// Splits `text` at white space, except inside quotes that open at the start of a word or directly after `=`.
 ///
-/// The scripts split at white space only and leave quotes in the value, where they are of no use to
-/// anyone; a quote in the middle of a word, as a password may have, stands for itself here too.
+/// Apache's scripts split only at white space and leave the quotes in the value, which is never useful. As in those
+/// scripts, a quote in the middle of a word (for example in a password) is a literal character.
 fn words(text: &str) -> Vec<&str> {
     let mut out = Vec::new();
     let mut rest = text.trim_start();
@@ -216,7 +218,7 @@ fn words(text: &str) -> Vec<&str> {
     out
 }
 
-/// Where the word at the beginning of `text` ends.
+/// Returns the byte offset at which the first word of `text` ends.
 fn word_end(text: &str) -> usize {
     let blank = text.find(char::is_whitespace).unwrap_or(text.len());
     let quote_at = |at: usize| {
@@ -230,7 +232,7 @@ fn word_end(text: &str) -> usize {
         let Some(quote) = quote_at(at) else { continue };
         let inside = text.get(at + 1..).unwrap_or_default();
         let closing = inside.match_indices(quote).map(|(i, _)| at + 1 + i + 1);
-        // The one that ends a word; without it the quote is a character like others.
+        // A closing quote counts only at the end of a word. If there is none, the opening quote is a literal character.
         let mut ends = closing.filter(|end| {
             text.get(*end..)
                 .and_then(|rest| rest.chars().next())
@@ -294,7 +296,8 @@ mod tests {
         check("-Da='' '", "", &[("a", "")]);
     }
 
-    /// The definitions and warnings of a `java.env` beside this `zoo.cfg`, or the error.
+    /// Evaluates `text` as `java.env` with `config` as `zoo.cfg`. Returns the properties and warnings, or the error
+    /// message.
     fn of_file(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
         let environment = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
         let flags = Flags::with_files(&[("java.env", text.to_owned())], environment);

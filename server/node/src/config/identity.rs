@@ -1,7 +1,7 @@
-//! Who this server is: `myid`, or the ordinal of its pod.
+//! Determines the server id from the `myid` file or from the pod's ordinal.
 //!
-//! A data directory that belongs to another server must never be opened: its votes and
-//! acknowledgements would be somebody else's. (Of which ensemble it is, storage knows.)
+//! A server must never open another server's data directory, because the votes and acknowledgements recorded in it are
+//! not its own. The storage layer separately checks that the directory belongs to the right ensemble.
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -11,25 +11,25 @@ use zk_wire::Sid;
 use super::error::ConfigError;
 use crate::text_file::text_of;
 
-/// A pod of a set: its id follows from its ordinal.
+/// The identity of a StatefulSet pod, whose server id is derived from its ordinal.
 #[derive(Debug, Clone)]
 pub struct PodIdentity {
     /// Name of the pod, ending in `-<ordinal>`.
     pub name: String,
-    /// Id of the pod with ordinal 0.
+    /// The server id of the pod with ordinal 0.
     pub id_base: i64,
-    /// The DNS name, or address, under which the other servers reach this pod: with it a server that no
-    /// list of the members has joins them.
+    /// The DNS name or address at which other servers reach this pod. If set, a server that is not in the membership
+    /// can join the ensemble.
     pub host: Option<String>,
-    /// Whether a server that no list has observes, instead of waiting for a vote.
+    /// Whether a server that is not in the membership runs as an observer instead of as a joining member.
     pub observes: bool,
 }
 
 impl PodIdentity {
-    /// The id of this pod.
+    /// Returns the server id: `id_base` plus the pod's ordinal.
     ///
     /// # Errors
-    /// A name without an ordinal, or an id out of range.
+    /// Fails if the pod name has no ordinal or the resulting id is not positive.
     pub fn sid(&self) -> Result<Sid, String> {
         let ordinal = self
             .name
@@ -49,10 +49,10 @@ impl PodIdentity {
     }
 }
 
-/// Reads `myid` of an ensemble member; writes it first when a pod name tells it and none is there.
+/// Reads the server id from `myid`. If the file is missing, derives the id from `pod` without creating the file.
 ///
 /// # Errors
-/// No id, a bad one, or one that is not the pod's.
+/// Fails if no id is available, or if `myid` is unreadable, malformed or differs from the pod's id.
 pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, ConfigError> {
     let path = data_dir.join("myid");
     let bad = |why: String| ConfigError::MyId {
@@ -95,10 +95,11 @@ pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, C
     }
 }
 
-/// Writes `myid` where it is missing, once everything else is found good.
+/// Creates the `myid` file if it is missing. Call this only after the configuration and data directory have been
+/// validated.
 ///
 /// # Errors
-/// A file that cannot be written.
+/// Fails if the file cannot be written.
 pub fn settle_my_id(data_dir: &Path, sid: Sid) -> Result<(), ConfigError> {
     let path = data_dir.join("myid");
     if path.exists() {
@@ -108,7 +109,7 @@ pub fn settle_my_id(data_dir: &Path, sid: Sid) -> Result<(), ConfigError> {
     }
 }
 
-/// Writes a small file so that after a crash it is there whole or not at all.
+/// Writes a small file atomically and durably, so that a crash never leaves it partially written.
 fn write_once(path: &Path, content: &str) -> Result<(), ConfigError> {
     let failed = |op| {
         move |source| ConfigError::Io {

@@ -1,8 +1,8 @@
-//! The JAAS file: users and passwords of DIGEST-MD5, and the keytab of Kerberos.
+//! Parses the JAAS file, which holds the DIGEST-MD5 users and passwords and the Kerberos principal and keytab path.
 //!
-//! Source: `javax.security.auth.login.Configuration` for the syntax, `DigestLoginModule` and
-//! `SaslServerCallbackHandler` of Apache ZooKeeper 3.9 and `Krb5LoginModule` of Java for the meaning. Left out: other
-//! login modules, which are refused, and `${property}` inside of values.
+//! The syntax follows `javax.security.auth.login.Configuration`. The semantics follow `DigestLoginModule` and
+//! `SaslServerCallbackHandler` of Apache ZooKeeper 3.9, and Java's `Krb5LoginModule`. Other login modules are rejected,
+//! and `${property}` in values is not expanded.
 //!
 //! ```text
 //! Server {
@@ -24,27 +24,27 @@ use zk_core::Secret;
 
 use super::error::ConfigError;
 
-/// Longest file that is read, bytes.
+/// Maximum number of bytes read from the JAAS file.
 pub(super) const JAAS_LEN_MAX: u64 = 1024 * 1024;
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 
 const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 
-/// What begins the name of an option that defines a user.
+/// Prefix of the JAAS options that define a user, as in `user_bob="password"`.
 const USER_PREFIX: &str = "user_";
 
-/// A file that is no use, and where.
+/// An error at a specific line of the JAAS file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct JaasError {
-    /// Counted from 1.
+    /// The 1-based line number.
     pub(super) line: usize,
-    /// What is wrong and what to write instead.
+    /// The problem and how to fix it.
     pub(super) why: String,
 }
 
 impl JaasError {
-    /// As the error of a file.
+    /// Converts this error into a `ConfigError` for the JAAS file at `path`.
     pub(super) fn of(self, path: &Path) -> ConfigError {
         ConfigError::Jaas {
             path: path.to_owned(),
@@ -54,34 +54,34 @@ impl JaasError {
     }
 }
 
-/// What a login module of Kerberos is given.
+/// The options of a `Krb5LoginModule` entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Krb5 {
-    /// Where the module stands, counted from 1.
+    /// The 1-based line number of the login module entry.
     pub(super) line: usize,
-    /// `useKeyTab`.
+    /// The `useKeyTab` option.
     pub(super) uses_keytab: bool,
-    /// `keyTab`.
+    /// The `keyTab` option: the path of the keytab file.
     pub(super) keytab: Option<String>,
-    /// `principal`.
+    /// The `principal` option: this server's Kerberos principal.
     pub(super) principal: Option<String>,
 }
 
-/// What a section says.
+/// The credentials defined by one section of the JAAS file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Section {
-    /// Those who may log in by DIGEST-MD5.
+    /// The accepted DIGEST-MD5 passwords, by user name.
     pub(super) users: BTreeMap<String, Secret>,
-    /// Name and password by which one logs in.
+    /// The `username` and `password` options, with which this server authenticates to other servers.
     pub(super) login: Option<(String, Secret)>,
-    /// Kerberos; it has precedence, as in Apache.
+    /// The Kerberos options. As in Apache, Kerberos takes precedence over DIGEST-MD5.
     pub(super) kerberos: Option<Krb5>,
 }
 
-/// Reads `section`; `None` when the file has no such section.
+/// Parses the JAAS file `text` and returns the named section, or `None` if there is no such section.
 ///
 /// # Errors
-/// Bad syntax, or a section with another login module.
+/// Fails on a syntax error, on a name in the wrong letter case, or if the section uses an unsupported login module.
 pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, JaasError> {
     let Some(found) = module(text, section)? else {
         return Ok(None);
@@ -93,10 +93,10 @@ pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, Jaas
     }))
 }
 
-/// Options that say something here.
+/// The login module options that Quorate uses, apart from `user_<name>`.
 const OPTIONS: [&str; 5] = ["username", "password", "useKeyTab", "keyTab", "principal"];
 
-/// What is meant by the name of an option that only its upper and lower case keeps from being heard.
+/// Returns the correct spelling if `option` differs from a known option only in letter case.
 fn miswritten(option: &str) -> Option<&'static str> {
     let is = |known: &str| option.eq_ignore_ascii_case(known) && option != known;
     let start = option.get(..USER_PREFIX.len());
@@ -111,10 +111,10 @@ fn letter_case(line: usize, right: &str) -> JaasError {
     JaasError { line, why }
 }
 
-/// What login modules are given.
+/// The combined options of all login modules in one section.
 #[derive(Default)]
 struct Module {
-    /// An option that is not heard.
+    /// The error for the first option written in the wrong letter case.
     miswritten: Option<JaasError>,
     users: BTreeMap<String, Secret>,
     username: Option<String>,
@@ -148,7 +148,8 @@ fn module(text: &str, section: &str) -> Result<Option<Module>, JaasError> {
         tokens.expect(";")?;
         if name == section {
             if let Some((line, module)) = other_module {
-                // Where a sign is missing, a password may stand in its place.
+                // Print the token only if it looks like a module name: after a punctuation mistake it could be a
+                // password.
                 let module = Some(module).filter(|name| name.ends_with("LoginModule"));
                 let module = module.as_deref().unwrap_or("its login module");
                 let why = format!(
@@ -198,7 +199,7 @@ fn module_options(tokens: &mut Tokens<'_>, into: &mut Module) -> Result<(), Jaas
     }
 }
 
-/// Words, quoted strings and the signs `{ } ; =`.
+/// A tokenizer for JAAS files. Yields words, quoted strings and the punctuation `{ } ; =`.
 struct Tokens<'a> {
     rest: &'a str,
     line: usize,
@@ -226,7 +227,7 @@ impl<'a> Tokens<'a> {
         taken
     }
 
-    /// Skips white space and the comments of Java and of shells.
+    /// Skips white space and `//`, `/* */` and `#` comments.
     fn skip_blank(&mut self) -> Result<(), JaasError> {
         loop {
             let blank = self.rest.len() - self.rest.trim_start().len();
@@ -296,7 +297,7 @@ impl<'a> Tokens<'a> {
         if self.word(sign)? == sign {
             return Ok(());
         }
-        // Not the word itself: it may be a password.
+        // Leave the unexpected token out of the message, because it may be a password.
         Err(self.bad(format!("expected {sign}")))
     }
 }

@@ -1,9 +1,9 @@
-//! Where a server is that no list of the members has: one that is to become a member, or that
-//! observes (`--pod-host`, `--observer`).
+//! Builds the `server.N` line of a server that is not in the membership: a joining member or an unlisted observer
+//! (`--pod-host`, `--observer`).
 //!
-//! Apache's servers join with a list of the members and themselves in it, which is a list that nobody
-//! else has under its version. Here the list stays as it is, and the own line is known to this server
-//! alone: it has no vote, unless the members change.
+//! An Apache server joins with a membership that includes itself, which differs from what all other servers have under
+//! the same version. Quorate leaves the membership unchanged and keeps the extra line local to this server, which
+//! cannot vote until a reconfiguration adds it.
 
 use std::net::Ipv6Addr;
 
@@ -12,22 +12,22 @@ use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 use super::error::ConfigError;
 use super::reader::Reader;
 
-/// Quorum and election port where the members do not have the same.
+/// The default quorum and election ports, used if the members do not all have the same ports.
 const PEER_PORTS: (u16, u16) = (2888, 3888);
 
-/// Client port where the members do not have the same.
+/// The default client port, used if the members do not all have the same client port.
 const CLIENT_PORT: u16 = 2181;
 
-/// Longest host name (RFC 1035), bytes.
+/// Maximum length of a host name in bytes (RFC 1035).
 const HOST_LEN_MAX: usize = 253;
 
-/// The value that all have, if they do.
+/// Returns the value shared by all items, or `None` if the items differ or there are none.
 fn common<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
     let first = values.next()?;
     values.all(|value| value == first).then_some(first)
 }
 
-/// The line of a server at `host` beside these members.
+/// Builds the server line for an unlisted server at `host`, using the same ports as `members` if they all agree.
 pub(super) fn own_line(
     r: &Reader,
     host: &str,
@@ -57,7 +57,7 @@ pub(super) fn own_line(
     })
 }
 
-/// Only what can be a name or an address: it goes to the other servers.
+/// Checks that `host` is a valid host name or IP address, because it is sent to the other servers.
 fn check(host: &str) -> Result<(), ConfigError> {
     let of_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_name = !host.is_empty() && host.len() <= HOST_LEN_MAX && host.chars().all(of_name);

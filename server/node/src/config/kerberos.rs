@@ -1,7 +1,7 @@
-//! Kerberos: who this server is, where its keys are, and what ACLs call those who log in.
+//! Kerberos settings: this server's principal and keytab, and the rules that map client principals to names in ACLs.
 //!
-//! Source: `Krb5LoginModule` of Java, `SecurityUtils`, `SaslServerCallbackHandler` and `QuorumAuth` of Apache
-//! `ZooKeeper` 3.9.
+//! Mirrors Java's `Krb5LoginModule`, and `SecurityUtils`, `SaslServerCallbackHandler` and `QuorumAuth` of Apache
+//! ZooKeeper 3.9.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -14,47 +14,48 @@ use super::jaas::{JaasError, Krb5};
 use super::krb5_conf::Krb5Conf;
 use super::reader::Reader;
 
-/// Whose tickets are taken, and where the keys are that open them.
+/// A Kerberos principal of this server and the keytab that holds its keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceKerberos {
-    /// `principal`.
+    /// The `principal` option of the JAAS file, completed with the default realm if it has none.
     pub principal: Principal,
-    /// `keyTab`.
+    /// The path of the keytab file (JAAS option `keyTab`).
     pub keytab: PathBuf,
 }
 
-/// How clients log in.
+/// Settings for authenticating clients with Kerberos.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientKerberos {
-    /// This server.
+    /// The service principal and keytab with which client tickets are verified.
     pub service: ServiceKerberos,
-    /// What ACLs call clients.
+    /// The rules that map client principals to the names used in ACLs.
     pub names: NameRules,
 }
 
-/// How this server logs in at others.
+/// Settings with which this server authenticates to other servers using Kerberos.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LearnerKerberos {
-    /// Who it is, and where its key is.
+    /// This server's principal and keytab.
     pub own: ServiceKerberos,
-    /// `quorum.auth.kerberos.servicePrincipal`: who the others are; `_HOST` is the name of each.
+    /// `quorum.auth.kerberos.servicePrincipal`: the service principal of the other servers. `_HOST` stands for each
+    /// server's host name.
     pub peers: String,
-    /// Who gives out tickets.
+    /// The KDCs of this server's realm.
     pub kdcs: Vec<HostPort>,
-    /// Where they are written, for messages.
+    /// The path of the `krb5.conf` file that lists the KDCs, for error messages.
     pub kdcs_from: PathBuf,
 }
 
 impl ServiceKerberos {
-    /// Reads the keys, which may be new ones at any time.
+    /// Reads the keytab from disk. The result is not cached, because keys can be rotated at any time.
     ///
     /// # Errors
-    /// There is none of this principal that is of use; why, and what helps.
+    /// Fails if the keytab is unreadable, malformed or has no usable key for the principal.
     pub fn keys(&self) -> Result<Keytab, String> {
         let path = self.keytab.display();
         let mut raw = zeroize::Zeroizing::new(Vec::new());
         let read = |file: std::fs::File| {
-            // A buffer that grows would leave copies of the keys behind.
+            // Allocate up front: reallocating would leave copies of the keys in freed memory.
             raw.reserve(super::settings::to_usize(
                 file.metadata()?.len().min(KEYTAB_LEN_MAX),
             ));
@@ -71,7 +72,7 @@ impl ServiceKerberos {
     }
 }
 
-/// What a login module says about this server.
+/// Resolves and validates the principal and keytab given in a `Krb5LoginModule` entry.
 pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, JaasError> {
     let bad = |why: String| JaasError {
         line: reported.line,
@@ -110,7 +111,7 @@ pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, Ja
     Ok(service)
 }
 
-/// How clients log in; `path` is that of the JAAS file.
+/// Builds the Kerberos settings for client logins. `path` is the JAAS file, for error messages.
 pub(super) fn clients(
     r: &Reader,
     path: &Path,
@@ -118,13 +119,13 @@ pub(super) fn clients(
 ) -> Result<ClientKerberos, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let service = service(r, reported).map_err(|e| e.of(path))?;
-    // Whoever has no krb5.conf has no other realms either.
+    // `krb5.conf` is optional here. Without it, the realm of this server's principal is the default realm.
     let conf = Krb5Conf::read(r).unwrap_or_default();
     let ours = &service.principal.realm;
     let realm = conf.default_realm.as_ref().unwrap_or(ours);
     let without_host = r.flag("kerberos.removeHostFromPrincipal", false)?;
     let without_realm = r.flag("kerberos.removeRealmFromPrincipal", false)?;
-    // Distributions bring a file with a realm that nobody has.
+    // Linux distributions ship a `krb5.conf` with a placeholder `default_realm`, so warn about a mismatch.
     if realm != ours && (without_host || without_realm) {
         r.warn(format!(
             "{} has default_realm = {realm}, but this server is in realm {ours}: names of {ours} are not \
@@ -138,7 +139,7 @@ pub(super) fn clients(
     Ok(ClientKerberos { service, names })
 }
 
-/// How this server logs in at others.
+/// Builds the Kerberos settings with which this server authenticates to other servers.
 pub(super) fn learner(r: &Reader, reported: &Krb5) -> Result<LearnerKerberos, JaasError> {
     let own = service(r, reported)?;
     let bad = |why: String| JaasError {
@@ -170,7 +171,7 @@ mod tests {
     use super::super::flags::Flags;
     use super::*;
 
-    /// A keytab with one key of `zookeeper/h@R`.
+    /// A keytab with one key for the principal `zookeeper/h@R`.
     const KEYTAB: &[u8] =
         b"\x05\x02\0\0\0\x44\0\x02\0\x01R\0\x09zookeeper\0\x01h\0\0\0\x01\0\0\0\0\x03\0\x12\0\x20\
         0123456789abcdef0123456789abcdef\0\0\0\x03";

@@ -1,50 +1,52 @@
-//! Every key of Apache ZooKeeper 3.9: where it may be set, and what becomes of it here.
+//! The catalog of configuration keys: where each key may be set, and whether Quorate supports it.
 //!
-//! Source: the administrator's guide and the sources of the 3.9 line. docs/configuration.md lists
-//! the same keys for people; a test compares the two.
+//! Covers all keys in the administrator's guide and source code of Apache ZooKeeper 3.9, plus Quorate's own. A test
+//! checks that `docs/configuration.md` lists the same keys.
 
 mod table;
 
 use table::{GUARDED, HEADINGS, NO_MEANING, NOT_YET, OBEYED};
 
-/// Where Apache takes a key from.
+/// The sources from which Apache ZooKeeper reads a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// `zoo.cfg` only.
+    /// Read only from `zoo.cfg`. Apache parses the key into a field of `QuorumPeerConfig`.
     Field,
-    /// `zoo.cfg`, else `-Dzookeeper.<key>`.
+    /// Read from `zoo.cfg`, falling back to `-Dzookeeper.<key>`.
     Prefixed,
-    /// `-D<key>` only; here `zoo.cfg` may say it too.
+    /// Apache reads only `-D<key>`. Quorate also accepts the key in `zoo.cfg`.
     Bare,
-    /// `zoo.cfg`, else `-Dzookeeper.<key>`, else `-D<key>`.
+    /// Read from `zoo.cfg`, falling back to `-Dzookeeper.<key>` and then to `-D<key>`.
     Both,
 }
 
-/// What becomes of a key.
+/// Quorate's level of support for a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Support {
-    /// It is obeyed.
+    /// The key is implemented.
     Obeyed,
-    /// It tunes something that exists only in the Java server; why.
+    /// The key tunes something that exists only in the Java server. Holds the explanation.
     NoMeaning(&'static str),
-    /// It means something that this server does not do yet; why, and the value that asks for nothing.
+    /// The key is not implemented yet. Holds the explanation, and the value that matches Quorate's behavior and so
+    /// causes no warning.
     NotYet(&'static str, &'static str),
-    /// It asks for protection that is not there: values other than `false` are refused; why.
+    /// The key enables a security feature that Quorate lacks, so values other than `false` are rejected. Holds the
+    /// explanation.
     Guarded(&'static str),
 }
 
-/// One key.
+/// An entry in the catalog of configuration keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Key {
-    /// Without `zookeeper.`; `.N` at the end stands for any ending.
+    /// The key name without the `zookeeper.` prefix. A trailing `.N` matches any suffix.
     pub(super) name: &'static str,
-    /// Where it may be set.
+    /// The sources from which the key is read.
     pub(super) scope: Scope,
-    /// What becomes of it.
+    /// Quorate's level of support for the key.
     pub(super) support: Support,
 }
 
-/// All keys.
+/// Iterates over all known configuration keys.
 pub(super) fn all() -> impl Iterator<Item = Key> {
     let key = |name, scope, support| Key {
         name,
@@ -66,7 +68,7 @@ pub(super) fn all() -> impl Iterator<Item = Key> {
     obeyed.chain(without).chain(not_yet).chain(guarded)
 }
 
-/// The key that `name`, without `zookeeper.`, means; `None`: nobody knows it.
+/// Looks up a key by its name without the `zookeeper.` prefix. Returns `None` for an unknown key.
 pub(super) fn find(name: &str) -> Option<Key> {
     all().find(|key| match key.name.strip_suffix('N') {
         Some(family) if family.ends_with('.') => name.starts_with(family),
@@ -74,16 +76,16 @@ pub(super) fn find(name: &str) -> Option<Key> {
     })
 }
 
-/// The key that is meant by `name`, which nobody knows: one with other upper and lower case, or one whose heading in
-/// Apache's guide this is.
+/// Suggests the intended key for the unknown key `name`, if `name` has the wrong letter case or is a heading from
+/// Apache's administrator's guide.
 pub(super) fn meant_by(name: &str) -> Option<String> {
     let heading = HEADINGS.iter().find(|(heading, _)| *heading == name);
     let below = heading.map(|(_, key)| (*key).to_owned());
     below.or_else(|| in_other_case(name))
 }
 
-/// What begins the names of keys without which a server would stand alone beside its ensemble, or without a
-/// protection that was asked for.
+/// Prefixes of keys for which the wrong letter case is an error, not a warning. Ignoring such a key could make a member
+/// run standalone or disable a security feature.
 const NEVER_PASSED_OVER: [&str; 10] = [
     "server.",
     "group.",
@@ -97,7 +99,7 @@ const NEVER_PASSED_OVER: [&str; 10] = [
     "enforce.auth.",
 ];
 
-/// The key that is meant by `name`, if it has other upper and lower case and must not be passed over.
+/// Returns the correct spelling if `name` is a membership or security key in the wrong letter case.
 pub(super) fn miswritten(name: &str) -> Option<String> {
     let begins = |key: &&str| {
         let start = name.get(..key.len());
@@ -178,7 +180,7 @@ mod tests {
         }
     }
 
-    /// The rows of the page's tables of keys: name, where it may be set, what becomes of it.
+    /// Parses the key tables of `docs/configuration.md` into a map from key name to scope and support level.
     fn documented() -> BTreeMap<&'static str, (&'static str, &'static str)> {
         let page = include_str!("../../../../docs/configuration.md");
         let (_, tables) = page.split_once("\n## All keys\n").unwrap();

@@ -1,4 +1,4 @@
-//! `krb5.conf`, as far as it says which realm is meant without one, and where the KDCs are.
+//! Parses the default realm and the KDC addresses from `krb5.conf`.
 //!
 //! ```text
 //! [libdefaults]
@@ -9,7 +9,7 @@
 //!         kdc = kdc2.example.com:1088
 //!     }
 //! ```
-//! Left out: KDCs that only DNS knows, and profiles in other formats.
+//! KDC discovery through DNS and other profile formats are not supported.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -20,33 +20,34 @@ use zk_wire::membership::HostPort;
 use super::reader::Reader;
 use crate::text_file::text_of;
 
-/// Where it is if nobody says so.
+/// The default location of `krb5.conf`.
 const PATH: &str = "/etc/krb5.conf";
 
-/// Names the file, as for Java.
+/// The key that sets the path of `krb5.conf`, named after Java's system property.
 const KEY: &str = "java.security.krb5.conf";
 
-/// Where KDCs listen.
+/// The default KDC port.
 const PORT: u16 = 88;
 
-/// Longest file, bytes.
+/// Maximum number of bytes read from each file.
 const LEN_MAX: u64 = 1024 * 1024;
 
-/// Files that are included, at most.
+/// Maximum number of files read, counting `krb5.conf` and all its includes.
 const FILES_MAX: usize = 100;
 
-/// What the file and those that it includes say.
+/// The settings from `krb5.conf` and the files that it includes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Krb5Conf {
-    /// The file.
+    /// The path of the top-level `krb5.conf` file.
     pub(super) path: PathBuf,
     pub(super) default_realm: Option<String>,
-    /// By their realms.
+    /// The KDC addresses of each realm.
     pub(super) kdcs: BTreeMap<String, Vec<HostPort>>,
 }
 
 impl Krb5Conf {
-    /// Reads the file that the configuration, else the environment, names.
+    /// Reads `krb5.conf` and its includes. The path comes from `java.security.krb5.conf`, then `KRB5_CONFIG`, then the
+    /// default.
     pub(super) fn read(r: &Reader) -> Result<Self, String> {
         let named = r.text(KEY).map(PathBuf::from);
         let by_environment = || std::env::var_os("KRB5_CONFIG").map(PathBuf::from);
@@ -74,7 +75,7 @@ impl Krb5Conf {
         Ok(found)
     }
 
-    /// Takes what a text says; gives the files that it includes.
+    /// Merges the settings in `text` into `self` and returns the paths of the files that `text` includes.
     fn take(&mut self, text: &str) -> Result<Vec<PathBuf>, String> {
         let mut included = Vec::new();
         let (mut section, mut realm) = ("", None);
@@ -117,8 +118,8 @@ fn text(path: &Path) -> std::io::Result<String> {
     Ok(text_of(&raw))
 }
 
-/// The files of a directory that count, as MIT's library has it: names of letters, digits, `-` and `_`, or with
-/// `.conf` at the end.
+/// Lists the files that an `includedir` directive includes. As in MIT Kerberos, a file name must end in `.conf` or
+/// consist of letters, digits, `-` and `_`.
 fn files_of(dir: &Path) -> Result<Vec<PathBuf>, String> {
     let list = || -> std::io::Result<Vec<PathBuf>> {
         let entries = std::fs::read_dir(dir)?.take(FILES_MAX);
@@ -134,13 +135,14 @@ fn files_of(dir: &Path) -> Result<Vec<PathBuf>, String> {
     };
     match list() {
         Ok(found) => Ok(found.into_iter().filter(counts).collect()),
-        // Distributions include one that need not be there.
+        // The default `krb5.conf` of some distributions includes a directory that may not exist.
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(e) => Err(format!("cannot read {}: {e}", dir.display())),
     }
 }
 
-/// `None`: it is none that is asked over TCP.
+/// Parses the value of a `kdc =` entry. Returns `None` if it is malformed or not a TCP address, such as an HTTPS proxy
+/// URL.
 fn kdc(text: &str) -> Option<HostPort> {
     let text = text.strip_prefix("tcp/").unwrap_or(text);
     let (host, port) = match text.strip_prefix('[').and_then(|t| t.split_once(']')) {

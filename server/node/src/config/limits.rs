@@ -1,7 +1,6 @@
-//! How much clients may ask for.
+//! Limits on the size and rate of client requests and connections, and on the memory that clients use.
 //!
-//! Source: sections 3.4 and 8 of the keys of Apache ZooKeeper 3.9: `ZooKeeperServer`,
-//! `RequestThrottler`, `BlueThrottle`.
+//! The keys follow `ZooKeeperServer`, `RequestThrottler` and `BlueThrottle` of Apache ZooKeeper 3.9.
 
 use std::time::Duration;
 
@@ -11,104 +10,112 @@ use super::error::ConfigError;
 use super::reader::{Instead, Reader};
 use super::settings::{Mode, ms, to_usize};
 
-/// Longest `jute.maxbuffer`, bytes: a frame's length is a positive 32-bit number. More is asked for to have no limit.
+/// Upper limit of `jute.maxbuffer` in bytes, because a frame length must fit a positive `i32`. Users set larger values
+/// to mean "unlimited", so those are clamped silently.
 const MAXBUFFER_MAX: i64 = 0x7fff_0000;
 
-/// Least of `jute.maxbuffer.extrasize`, bytes.
+/// Minimum of `jute.maxbuffer.extrasize` in bytes.
 const EXTRA_MIN: i64 = 1024;
 
-/// Shortest `jute.maxbuffer` that clients get along with, bytes.
+/// A `jute.maxbuffer` below this many bytes causes a warning, because ordinary client requests may not fit.
 const MAXBUFFER_USUAL: i64 = 1024;
 
-/// The limits of the client port that hold from a start to the next; the others are in `runtime`.
+/// The client port limits that need a restart to change. Reloadable limits are in `RuntimeSettings`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Limits {
-    /// `globalOutstandingLimit`, as it applies to this server: requests of clients under way at
-    /// once, before reading stops.
+    /// This server's share of `globalOutstandingLimit`: the number of in-flight client requests at which it stops
+    /// reading from clients.
     pub outstanding_max: usize,
-    /// `jute.maxbuffer`: longest frame of a client, bytes.
+    /// `jute.maxbuffer`: the maximum length of a client frame in bytes.
     pub jute_maxbuffer: usize,
-    /// `jute.maxbuffer.extrasize`: what records of the log and between servers may have on top.
+    /// `jute.maxbuffer.extrasize`: the bytes by which log records and server-to-server packets may exceed
+    /// `jute.maxbuffer`.
     pub jute_extra: usize,
-    /// Holding requests back.
+    /// Throttling of requests before they are processed.
     pub requests: RequestThrottle,
-    /// Large requests at once.
+    /// The limit on the total size of large requests in flight.
     pub large_requests: LargeRequests,
-    /// New connections per time.
+    /// The rate limit for connect requests.
     pub connections: ConnectionThrottle,
-    /// `netty.server.outstandingHandshake.limit`: TLS handshakes at once; `None`: no limit.
+    /// `netty.server.outstandingHandshake.limit`: the maximum number of concurrent TLS handshakes. `None` means
+    /// unlimited.
     pub handshakes_max: Option<usize>,
-    /// What clients may keep in memory.
+    /// Limits on the server memory that clients can occupy.
     pub memory: MemoryLimits,
-    /// `multiRead.*`.
+    /// Limits on the operation count and response size of a multi-read (`multiRead.*`).
     pub multi_read: MultiReadLimits,
 }
 
-/// What clients may keep in memory; `None`: as much as fits this machine.
+/// Limits on the server memory that clients can occupy. A limit that is `None` is derived from the available memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimits {
-    /// `quorate.replies.bytesMax`: replies that clients do not read, of all connections.
+    /// `quorate.replies.bytesMax`: the maximum size of replies that clients have not read yet, summed over all
+    /// connections.
     pub replies_bytes: Option<u64>,
-    /// `quorate.watches.bytesMax`: watches of this server's clients.
+    /// `quorate.watches.bytesMax`: the maximum memory for the watches of this server's clients.
     pub watches_bytes: Option<u64>,
-    /// `quorate.sessions.max`: sessions of the ensemble, before new ones are refused here.
+    /// `quorate.sessions.max`: the ensemble-wide session count at which this server rejects new sessions.
     pub sessions: Option<u64>,
 }
 
-/// `RequestThrottler`: requests wait before they enter the pipeline.
+/// Settings of the throttle that delays requests before they enter the pipeline. Mirrors Apache's `RequestThrottler`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestThrottle {
-    /// `request_throttle_max_requests`: under way at once; `None`: off.
+    /// `request_throttle_max_requests`: the maximum number of in-flight requests. `None` disables the throttle.
     pub max: Option<usize>,
-    /// `request_throttle_drop_stale`: stale ones are dropped, with their connection.
+    /// `request_throttle_drop_stale`: whether to drop a stale request and close its connection.
     pub drop_stale: bool,
-    /// `request_stale_latency_check`: older than the session's time-out is stale.
+    /// `request_stale_latency_check`: whether a request older than its session timeout counts as stale.
     pub stale_by_latency: bool,
-    /// `request_stale_connection_check`: of a closed connection is stale.
+    /// `request_stale_connection_check`: whether a request from a closed connection counts as stale.
     pub stale_by_connection: bool,
-    /// `throttled_op_wait_time`: who waited longer is answered THROTTLEDOP; `None`: off.
+    /// `throttled_op_wait_time`: a request that waits longer than this fails with `THROTTLEDOP`. `None` disables the
+    /// check.
     pub throttled_op_wait: Option<Duration>,
 }
 
-/// Large requests.
+/// The limit on the total size of large requests in flight.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LargeRequests {
-    /// `largeRequestThreshold`, bytes: longer is large; `None`: off.
+    /// `largeRequestThreshold`: the size in bytes above which a request counts as large. `None` disables the limit.
     pub threshold: Option<u64>,
-    /// `largeRequestMaxBytes`: sum of those in progress.
+    /// `largeRequestMaxBytes`: the maximum total size of large requests in flight.
     pub max_bytes: u64,
 }
 
-/// `BlueThrottle`: tokens for connect requests.
+/// Settings of the token bucket that rate-limits connect requests. Mirrors Apache's `BlueThrottle`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConnectionThrottle {
-    /// `connection_throttle_tokens`: size of the bucket; `None`: off.
+    /// `connection_throttle_tokens`: the capacity of the token bucket. `None` disables the throttle.
     pub tokens: Option<u64>,
-    /// `connection_throttle_fill_time`, ms.
+    /// `connection_throttle_fill_time`: the interval between refills of the token bucket.
     pub fill_time_ms: u64,
-    /// `connection_throttle_fill_count`: tokens per fill time.
+    /// `connection_throttle_fill_count`: the number of tokens added at each refill.
     pub fill_count: u64,
-    /// `connection_throttle_freeze_time`, ms: how often the chance of dropping changes; `None`: it
-    /// does not.
+    /// `connection_throttle_freeze_time`: the interval between adjustments of the probability of dropping a connection.
+    /// `None` disables random dropping.
     pub freeze_time_ms: Option<u64>,
-    /// `connection_throttle_drop_increase`.
+    /// `connection_throttle_drop_increase`: the step by which the drop probability rises when the token bucket is
+    /// empty.
     pub drop_increase: f64,
-    /// `connection_throttle_drop_decrease`.
+    /// `connection_throttle_drop_decrease`: the step by which the drop probability falls once the token bucket has
+    /// recovered.
     pub drop_decrease: f64,
-    /// `connection_throttle_decrease_ratio`.
+    /// `connection_throttle_decrease_ratio`: the fill ratio of the token bucket above which the drop probability falls.
     pub decrease_ratio: f64,
-    /// `connection_throttle_weight_enabled` and the weights; `None`: each costs one token.
+    /// The token cost per session type, if `connection_throttle_weight_enabled` is set. Otherwise each connect request
+    /// costs one token.
     pub weights: Option<SessionWeights>,
 }
 
-/// Tokens that a connect request costs.
+/// The number of connection throttle tokens that a connect request costs, by session type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionWeights {
-    /// `connection_throttle_global_session_weight`: a new global session.
+    /// `connection_throttle_global_session_weight`: the token cost of a new global session.
     pub global: u64,
-    /// `connection_throttle_local_session_weight`: a new local session.
+    /// `connection_throttle_local_session_weight`: the token cost of a new local session.
     pub local: u64,
-    /// `connection_throttle_renew_session_weight`: a session that comes back.
+    /// `connection_throttle_renew_session_weight`: the token cost of reconnecting to an existing session.
     pub renew: u64,
 }
 
@@ -173,7 +180,7 @@ fn requests(r: &Reader) -> Result<RequestThrottle, ConfigError> {
 }
 
 fn connections(r: &Reader) -> Result<ConnectionThrottle, ConfigError> {
-    // A session that costs more to have is not cheaper than a local one.
+    // Local sessions are the cheapest kind, so their weight is the minimum for the global and renew weights.
     let local = weight(r, "local", 1, 1)?;
     let weights = SessionWeights {
         global: weight(r, "global", 3, local)?,
@@ -193,7 +200,7 @@ fn connections(r: &Reader) -> Result<ConnectionThrottle, ConfigError> {
     })
 }
 
-/// Tokens that a kind of session costs; what is below `local`, the price of a local one, is that.
+/// Reads the token cost of a session type, and raises it to `local` (the cost of a local session) if it is lower.
 fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, ConfigError> {
     let key = format!("connection_throttle_{kind}_session_weight");
     let value = r.at_least(&key, default, 1, Instead::Default)?;
@@ -205,7 +212,8 @@ fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, Confi
     Ok(value.max(local))
 }
 
-/// The same formula on every member (`ZooKeeperServer.getInflight` and its callers).
+/// Computes this server's share of `globalOutstandingLimit` by dividing it among the followers. Every member uses the
+/// same formula. Compare Apache's `ZooKeeperServer.getInflight` and its callers.
 fn outstanding(r: &Reader, mode: &Mode) -> Result<usize, ConfigError> {
     let limit = to_usize(r.at_least("globalOutstandingLimit", 1000, 1, Instead::Lowest)?);
     let voters = match mode {

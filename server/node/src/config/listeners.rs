@@ -1,7 +1,7 @@
-//! Where clients connect, and that no setting that keeps others out is overruled in silence.
+//! Determines the bind address of the client port, without silently overriding a setting that restricts the address.
 //!
-//! Source: `QuorumPeerConfig.setupClientPort` of Apache ZooKeeper 3.9, which refuses a `clientPortAddress`
-//! beside an own server line that says all addresses. Here the narrower of the two counts.
+//! Mirrors `QuorumPeerConfig.setupClientPort` of Apache ZooKeeper 3.9. Apache rejects `clientPortAddress` if the
+//! server's own `server.N` line has the wildcard address; Quorate uses the more specific address.
 
 use std::net::IpAddr;
 
@@ -11,8 +11,8 @@ use super::error::ConfigError;
 use super::reader::Reader;
 use super::settings::{BindAddress, Mode, bind};
 
-/// The address that `key` keeps a port to; `None`: all. An empty one, as a template without its value leaves it, is
-/// named.
+/// Reads the bind address in `key`; `None` means all addresses. Warns about an empty value, which an unset template
+/// variable can leave behind.
 pub(super) fn address<'a>(r: &'a Reader, key: &str) -> Option<&'a str> {
     if r.raw(key).is_some_and(str::is_empty) {
         r.warn(format!(
@@ -27,24 +27,25 @@ fn is_everywhere(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// Where the client port of a server line is, if `clientPortAddress` says `kept_to`: a line that says all
-/// addresses, or only the port, does not open it to more.
+/// Returns the bind address for the client address of a server line. If the line has the wildcard address or only a
+/// port, `client_port_address` restricts the listener.
 #[must_use]
 pub fn client_bind(line: &HostPort, kept_to: Option<&str>) -> BindAddress {
     let host = kept_to.filter(|_| is_everywhere(&line.host));
     bind(host.unwrap_or(&line.host), line.port)
 }
 
-/// Whether `clientPortAddress` goes on to count beside this server line.
+/// Whether `client_port_address` restricts the listener, because it is a specific address and the server line has the
+/// wildcard.
 pub(super) fn narrows(kept_to: &str, line: &HostPort) -> bool {
     is_everywhere(&line.host) && !is_everywhere(kept_to)
 }
 
-/// The client address in the own server line.
+/// Returns the client address in this server's own `server.N` line, if there is one.
 fn of_own_line(r: &Reader, mode: &Mode, own_line: Option<&ServerSpec>) -> Option<HostPort> {
     match mode {
         Mode::Standalone => {
-            // The image for Docker writes the client port of a single server into its server line.
+            // The official Docker image puts the client port of a standalone server in its `server.N` line.
             let mut lines = r.with_prefix("server.").into_iter();
             let (_, line) = lines.next()?;
             ServerSpec::parse(&line.value).ok()?.client
@@ -56,7 +57,8 @@ fn of_own_line(r: &Reader, mode: &Mode, own_line: Option<&ServerSpec>) -> Option
     }
 }
 
-/// Where clients connect: the own server line decides, then `clientPort`. `own_line` counts before the members.
+/// Returns the bind address of the client port, from this server's `server.N` line or else from `clientPort`. If given,
+/// `own_line` overrides the line in the membership.
 pub(super) fn client_address(
     r: &Reader,
     mode: &Mode,
@@ -94,7 +96,7 @@ pub(super) fn client_address(
                 );
                 return Err(r.bad(KEY, why));
             }
-            // They may be names of one address.
+            // Only warn if either side is a host name, because both may resolve to the same address.
             (Err(_), _) | (_, Err(_)) if !host.eq_ignore_ascii_case(&own.host) => r.warn(format!(
                 "{KEY}={host}: ignored, because this server's own server line has {own}"
             )),
@@ -114,7 +116,7 @@ mod tests {
     use super::*;
     use crate::config::Flags;
 
-    /// Where clients connect, and the warnings; or why not.
+    /// Returns the client bind address and the warnings for the config `text` and server `line`, or the error message.
     fn at(text: &str, line: &str) -> Result<(String, Vec<String>), String> {
         let r = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
         let membership = Membership::parse(&format!("server.1={line}")).unwrap();

@@ -1,6 +1,6 @@
-//! The members, and the mode that follows from them.
+//! Reads the membership and decides whether the server runs standalone or in an ensemble.
 //!
-//! Source: `QuorumPeerConfig` of Apache ZooKeeper 3.9.
+//! Mirrors `QuorumPeerConfig` of Apache ZooKeeper 3.9.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use super::reader::Reader;
 use super::settings::{MembersFrom, Mode};
 use super::{joining, members_file, migration};
 
-/// The members that count, and where they are.
+/// Returns the effective membership and its source.
 pub(super) fn found_in(
     r: &Reader,
     dynamic: Option<&Reader>,
@@ -31,7 +31,7 @@ pub(super) fn found_in(
     }
 }
 
-/// All `server.N` lines, from whichever file has them.
+/// Reads the `server.N` lines from the dynamic configuration file if there is one, otherwise from `zoo.cfg`.
 fn members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, ConfigError> {
     let found = found_members(r, dynamic);
     match dynamic {
@@ -40,7 +40,7 @@ fn members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, ConfigErr
     }
 }
 
-/// Says where a good copy of a dynamic file is.
+/// Wraps an error in the dynamic configuration file with the advice to copy the file from another member.
 pub(super) fn of_dynamic(path: &Path, error: ConfigError) -> ConfigError {
     ConfigError::Members {
         path: path.to_owned(),
@@ -97,7 +97,7 @@ fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
         }
     }
     if membership.servers.is_empty() && membership.version > 0 {
-        // Not a server alone: a reconfiguration left this file.
+        // A versioned file comes from a reconfiguration, so having no servers is an error, not standalone mode.
         return Err(ConfigError::Contradiction {
             path: source.path().to_owned(),
             why: "there is no server line".into(),
@@ -114,7 +114,8 @@ fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
     Ok(membership)
 }
 
-/// A dynamic file tells about members and nothing else; its version is in its name.
+/// Rejects all keys in a dynamic configuration file except `server.N`, `group.N` and `weight.N`. The config version
+/// belongs in the file name.
 fn dynamic_keys(dynamic: &Reader) -> Result<(), ConfigError> {
     dynamic.check_letter_case()?;
     let mut names = dynamic.names();
@@ -132,8 +133,8 @@ fn dynamic_keys(dynamic: &Reader) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Where a server would be that joins these members; `None` for one that is among them, or that does
-/// not know where it is.
+/// Returns the server line with which this server joins `membership`. Returns `None` if the server is already a member,
+/// the membership is empty, or `--pod-host` is not set.
 fn joining(
     r: &Reader,
     membership: &Membership,
@@ -155,7 +156,8 @@ fn joining(
     joining::own_line(r, host, role, membership).map(Some)
 }
 
-/// Alone or in an ensemble, and as whom; with its line, where it joins.
+/// Decides between standalone and ensemble mode and determines the server id. Also returns this server's own line if it
+/// joins without being in the membership.
 pub(super) fn mode(
     r: &Reader,
     (membership, from): (Membership, &MembersFrom),

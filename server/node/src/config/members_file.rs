@@ -1,13 +1,13 @@
-//! The members in a file on the data volume, for servers whose `zoo.cfg` is read-only and the same for
-//! all (`quorate.members.file`).
+//! Stores the membership in a file on the data volume (`quorate.members.file`), for servers that share a read-only
+//! `zoo.cfg`.
 //!
-//! Two lists are there at a start: the server lines of `zoo.cfg`, which whoever wrote them gave a version
-//! (`quorate.members.version`), and the file, which the server writes whenever the members change. The
-//! newer one counts. So the list of `zoo.cfg` forms an ensemble, the file carries it on, and a disk that
-//! was away while the members changed learns from a newer list of `zoo.cfg` what it missed.
+//! At startup there are two member lists: the server lines of `zoo.cfg`, versioned by `quorate.members.version`, and
+//! the members file, which the server rewrites on every membership change. The newer list wins. `zoo.cfg` therefore
+//! bootstraps the ensemble, the members file tracks later changes, and a server that was down during a change catches
+//! up from a newer list in `zoo.cfg`.
 //!
-//! The file is the text form of a config with its version in the last line; `<file>.next` is the same
-//! for a config that is proposed. Apache has no such files: it rewrites `zoo.cfg` (`super::dynamic`).
+//! The members file holds a config in text form, with its version in the last line. `<file>.next` holds a proposed
+//! config in the same format. Apache has no such files and rewrites `zoo.cfg` instead (see `super::dynamic`).
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -23,16 +23,16 @@ use super::reader::Reader;
 use super::settings::{MembersFrom, Mode, Settings};
 use crate::text_file::text_of;
 
-/// The key that names the file.
+/// The key for the path of the members file.
 pub(super) const FILE_KEY: &str = "quorate.members.file";
 
-/// The key that gives the server lines of `zoo.cfg` their version, hexadecimal.
+/// The key for the config version (hexadecimal) of the server lines in `zoo.cfg`.
 const VERSION_KEY: &str = "quorate.members.version";
 
-/// Longest file that is read, bytes: several hundred members with long names.
+/// Maximum size of the members file in bytes, enough for several hundred members with long names.
 const FILE_LEN_MAX: u64 = 1 << 20;
 
-/// The file that is named, with the keys around it checked; `None` where none is.
+/// Returns the path of the members file, or `None` if it is not configured. Rejects keys that conflict with it.
 pub(super) fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
     let Some(file) = r.text(FILE_KEY) else {
         if r.text(VERSION_KEY).is_some() {
@@ -61,7 +61,7 @@ pub(super) fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
     Ok(Some(file))
 }
 
-/// The version of the server lines of `zoo.cfg`.
+/// Reads the config version of the server lines in `zoo.cfg`. The default is 0.
 fn listed_version(r: &Reader) -> Result<i64, ConfigError> {
     let Some(text) = r.text(VERSION_KEY) else {
         return Ok(0);
@@ -72,7 +72,8 @@ fn listed_version(r: &Reader) -> Result<i64, ConfigError> {
     version.ok_or_else(|| r.bad(VERSION_KEY, why))
 }
 
-/// The newer one of what `zoo.cfg` lists and what the file has, and which of them that is.
+/// Returns the newer of the memberships in `zoo.cfg` (`listed`) and in the members file, and its source. The members
+/// file wins a tie.
 pub(super) fn choose(
     r: &Reader,
     file: PathBuf,
@@ -92,7 +93,7 @@ pub(super) fn choose(
     }
 }
 
-/// What the file has; `None` where there is none.
+/// Reads the members file. Returns `None` if it does not exist.
 fn read(path: &Path) -> Result<Option<Membership>, ConfigError> {
     let mut raw = Vec::new();
     let outcome = File::open(path).and_then(|f| f.take(FILE_LEN_MAX + 1).read_to_end(&mut raw));
@@ -114,7 +115,7 @@ fn read(path: &Path) -> Result<Option<Membership>, ConfigError> {
     parse(&raw).map(Some).map_err(bad)
 }
 
-/// Only a whole text is one: a part of it could name fewer members, or an earlier version.
+/// Parses a members file. Rejects a truncated file, which could yield fewer members or an older version.
 fn parse(raw: &[u8]) -> Result<Membership, String> {
     if raw.len() as u64 > FILE_LEN_MAX {
         return Err(format!("it is longer than {FILE_LEN_MAX} bytes"));
@@ -141,7 +142,7 @@ fn next_path(file: &Path) -> PathBuf {
     with_suffix(file, ".next")
 }
 
-/// What was proposed last, if that is written down and can be read.
+/// Reads the last proposed config from `<file>.next`. Returns `None` if that file is missing, unreadable or invalid.
 pub(super) fn read_next(file: &Path) -> Option<Membership> {
     read(&next_path(file)).ok().flatten()
 }
@@ -150,7 +151,7 @@ fn written(members: &Membership) -> String {
     format!("{}\n", members.to_text())
 }
 
-/// Writes down what is in force where it is newer than `known`, and what is proposed.
+/// Writes the committed config if its version is above `known`, and writes or removes the file of the proposed config.
 pub(super) fn write(file: &Path, configs: &Configs, known: i64) -> io::Result<()> {
     if configs.committed.version > known {
         replace(file, &written(&configs.committed))?;
@@ -169,11 +170,11 @@ pub(super) fn write(file: &Path, configs: &Configs, known: i64) -> io::Result<()
     }
 }
 
-/// Writes down a list of `zoo.cfg` that counted, so that this server does not go back to an older one
-/// should `zoo.cfg` do. Before anything is said to others.
+/// Copies the membership from `zoo.cfg` to the members file if `zoo.cfg` had the newer list, so that rolling back
+/// `zoo.cfg` cannot roll back the membership. Must run before the server contacts other servers.
 ///
 /// # Errors
-/// A file that cannot be written.
+/// Fails if the members file cannot be written.
 pub fn settle_members(settings: &Settings) -> Result<(), ConfigError> {
     let (MembersFrom::LinesBeside(file), Mode::Ensemble { membership, .. }) =
         (&settings.members_from, &settings.mode)
@@ -224,7 +225,7 @@ mod tests {
             Settings::load(&path, None, &Flags::default())
         }
 
-        /// Version and ids of the members that count.
+        /// Loads the settings and returns the version and server ids of the effective membership.
         fn members(&self, lines: &str) -> (i64, Vec<i64>) {
             match self.load(lines).unwrap().mode {
                 Mode::Standalone => panic!("standalone"),
@@ -286,7 +287,7 @@ mod tests {
             .collect();
         names.sort();
         assert_eq!(names, ["members", "myid", "zoo.cfg"]);
-        // What was proposed before the list of zoo.cfg is of no interest.
+        // A proposed config that is older than the effective membership is ignored.
         files.write(&configs(old, Some(members(OLD, 5)))).unwrap();
         assert!(place.load(OLD).unwrap().proposed.is_none());
     }

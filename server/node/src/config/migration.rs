@@ -1,8 +1,9 @@
-//! A server that is to take the vote of a server of another ensemble (`quorate.migration.from.N`, `.to.N`).
+//! Live migration settings, with which this server takes over the vote of a server in an existing ensemble
+//! (`quorate.migration.from.N`, `quorate.migration.to.N`).
 //!
-//! The members are those of the old ensemble, whose servers need no change. The new server N first follows
-//! without a vote, under another id. Once the old server N is stopped, it votes as N from its own address: to the
-//! others, a member has moved. A reconfiguration to the new addresses ends the migration.
+//! The membership is that of the old ensemble, whose servers need no changes. New server N first follows as a non-voter
+//! under a temporary id. Once old server N is stopped, the new server votes as N from its own address, so the others
+//! see a member that has moved. A reconfiguration to the new addresses ends the migration.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,30 +24,31 @@ use super::settings::Mode;
 const FROM: &str = "quorate.migration.from.";
 const TO: &str = "quorate.migration.to.";
 
-/// Added to the id of a server while it has no vote. Of two servers the one with the larger id connects, so the old
-/// servers never have to reach it.
+/// Added to the server id while a migrating server is a non-voter. The server with the higher id initiates the election
+/// connection, so the old servers never need to dial the non-voter.
 const NON_VOTER_OFFSET: i64 = 100;
 
-/// The file in the data directory whose presence gives the vote. A server that loses its disk loses the vote with it.
+/// The marker file in the data directory that makes a migrating server a voter. A server that loses its disk therefore
+/// also loses its vote.
 const VOTE_FILE: &str = "quorate.vote";
 
-/// A migration that was not finished when this server started.
+/// A live migration that was in progress when this server started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
-    /// The id of the old server whose place this one takes.
+    /// The id of the old server that this server replaces.
     pub id: Sid,
-    /// Whether this process votes.
+    /// Whether this process runs as a voter. Fixed at startup.
     pub votes: bool,
-    /// Where this server is.
+    /// This server's own line, from `quorate.migration.to.N`.
     pub own: ServerSpec,
-    /// Where all new servers are.
+    /// The addresses of all new servers (`quorate.migration.to.N`).
     servers: BTreeMap<Sid, ServerSpec>,
-    /// Where the old servers were said to be.
+    /// The configured addresses of the old servers (`quorate.migration.from.N`).
     old: BTreeMap<Sid, ServerSpec>,
     vote_file: PathBuf,
 }
 
-/// The lines of voters behind a prefix.
+/// Parses the `<prefix>N` keys as server lines. Each line must describe a voter with a client port.
 fn lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigError> {
     let mut servers = BTreeMap::new();
     for (id, property) in r.with_prefix(prefix) {
@@ -72,8 +74,10 @@ fn contradiction(r: &Reader, why: String) -> ConfigError {
     ConfigError::Contradiction { path, why }
 }
 
-/// The members of the old ensemble; `None` without a migration. They have keys of their own, so that a server that
-/// knows no migrations finds no members, and does not vote beside the old server with its id.
+/// Returns the membership of the old ensemble, or `None` if no migration is configured.
+///
+/// The old servers are not listed as `server.N`, so that a release without migration support finds no members and
+/// cannot vote under the same id as a running old server.
 pub(super) fn old_members(r: &Reader) -> Result<Option<Membership>, ConfigError> {
     let (servers, new) = (lines(r, FROM)?, lines(r, TO)?);
     let why = if !servers.keys().eq(new.keys()) {
@@ -94,7 +98,8 @@ pub(super) fn old_members(r: &Reader) -> Result<Option<Membership>, ConfigError>
 }
 
 impl Migration {
-    /// The migration from these members; `None` if there is none, or it is over.
+    /// Reads the migration settings. Returns `None` if no migration is configured or `members` already has the new
+    /// addresses.
     pub(super) fn read(
         r: &Reader,
         members: &Membership,
@@ -133,7 +138,8 @@ impl Migration {
         }))
     }
 
-    /// The id by which the other servers know this process.
+    /// Returns the id by which other servers know this process: the old server's id when voting, otherwise a temporary
+    /// id.
     #[must_use]
     pub fn sid(&self) -> Sid {
         match self.votes {
@@ -142,15 +148,16 @@ impl Migration {
         }
     }
 
-    /// As whom it runs, with its own line where it is no member.
+    /// Returns the ensemble mode for this server, plus its own server line while it is a non-voter outside the
+    /// membership.
     pub(super) fn mode(&self, membership: Membership) -> (Mode, Option<ServerSpec>) {
         let sid = self.sid();
         let joining = (!self.votes).then(|| self.own.clone());
         (Mode::Ensemble { sid, membership }, joining)
     }
 
-    /// How the old ensemble, by its own config, differs from what this server was given. Servers that count quorums
-    /// differently could elect two leaders, and with mixed-up ids the wrong old server would be stopped.
+    /// Describes how the old ensemble's actual config differs from `quorate.migration.from.N`, if it does. Servers that
+    /// disagree on the quorum could elect two leaders, and swapped ids would cause the wrong old server to be stopped.
     #[must_use]
     pub fn mismatch(&self, theirs: &Membership) -> Option<String> {
         if !theirs.groups.is_empty() {
@@ -179,14 +186,14 @@ impl Migration {
         })
     }
 
-    /// Whether these members have the new addresses.
+    /// Whether the migration is complete, meaning that `members` has the new addresses.
     #[must_use]
     pub fn is_over(&self, members: &Membership) -> bool {
         has_moved(&self.servers, members)
     }
 
-    /// The same configs with the addresses at which the servers are found. Each may be the new or the old one, and
-    /// only the one that has the vote listens.
+    /// Rewrites `configs` so that every other migrating member has both its new and its old address. Only the server
+    /// that currently holds the vote listens, so either address may be the live one.
     #[must_use]
     pub fn addresses(&self, mut configs: Configs) -> Configs {
         if self.is_over(&configs.committed) {
@@ -210,10 +217,10 @@ impl Migration {
         configs
     }
 
-    /// Gives or takes the vote, durably and from the next start on.
+    /// Durably grants or revokes this server's vote. The change takes effect at the next start.
     ///
     /// # Errors
-    /// A file that cannot be written or removed.
+    /// Fails if the vote marker file cannot be written or removed.
     pub fn set_vote(&self, votes: bool) -> io::Result<()> {
         let file = &self.vote_file;
         if votes {
@@ -225,13 +232,15 @@ impl Migration {
     }
 }
 
-/// Whether two lines have the same port and the same host, of which one may have more of the domain.
+/// Whether two server lines have the same quorum port and host. One host name may be more fully qualified than the
+/// other.
 fn is_same_server(a: &ServerSpec, b: &ServerSpec) -> bool {
     let [x, y] = [a, b].map(|line| format!("{}.", line.host.trim_end_matches('.')));
     a.quorum_port == b.quorum_port && (x.starts_with(&y) || y.starts_with(&x))
 }
 
-/// One reconfiguration moves all servers, and later ones may remove some: any new address shows that it was done.
+/// Whether `members` has any of the new addresses. One match is enough: a single reconfiguration moves all servers, and
+/// later reconfigurations may remove some of them.
 fn has_moved(new: &BTreeMap<Sid, ServerSpec>, members: &Membership) -> bool {
     new.iter().any(|(sid, new)| {
         let member = members.servers.get(sid);

@@ -1,7 +1,6 @@
-//! The admin port, the four-letter words and the metrics provider.
+//! Settings for the admin port, the four-letter words and the metrics provider.
 //!
-//! Source: `JettyAdminServer`, `FourLetterCommands`, `MetricsProviderBootstrap` of Apache ZooKeeper
-//! 3.9.
+//! Mirrors `JettyAdminServer`, `FourLetterCommands` and `MetricsProviderBootstrap` of Apache ZooKeeper 3.9.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,71 +11,75 @@ use super::reader::{Instead, Reader};
 use super::settings::{BindAddress, bind, ms};
 use super::tls::{self, TlsSettings};
 
-/// The admin port.
+/// Settings of the HTTP admin port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminSettings {
-    /// `admin.serverAddress`, `admin.serverPort`.
+    /// The listen address, from `admin.serverAddress` and `admin.serverPort`.
     pub bind: BindAddress,
-    /// `admin.commandURL`: begins with a slash and does not end with one.
+    /// `admin.commandURL`: the path prefix of the admin commands, with a leading slash and no trailing slash.
     pub command_url: String,
-    /// `admin.snapshot.enabled`.
+    /// `admin.snapshot.enabled`: whether the `snapshot` admin command is available.
     pub snapshot_enabled: bool,
-    /// `admin.rateLimiterIntervalInMS`, as Apache's limit of snapshots takes it: microseconds.
+    /// The minimum interval between `snapshot` commands. Like Apache, Quorate interprets
+    /// `admin.rateLimiterIntervalInMS` as microseconds for snapshots.
     pub snapshot_interval: Duration,
-    /// `admin.restore.enabled`.
+    /// `admin.restore.enabled`: whether the `restore` admin command is available.
     pub restore_enabled: bool,
-    /// `admin.rateLimiterIntervalInMS`, as Apache's limit of restores takes it: milliseconds.
+    /// The minimum interval between `restore` commands: `admin.rateLimiterIntervalInMS` in milliseconds, as in Apache.
     pub restore_interval: Duration,
-    /// `quorate.page.login`.
+    /// `quorate.page.login`: whether the web UI and the commands that expose clients, paths or settings require a
+    /// login.
     pub page_login: PageLogin,
-    /// `quorate.admin.trustLoopback`: a connection from loopback counts as local. Otherwise only the token does.
+    /// `quorate.admin.trustLoopback`: whether a loopback connection counts as a local caller. If false, only callers
+    /// that present the admin token count as local.
     pub trusts_loopback: bool,
-    /// `quorate.admin.hosts`: names by which browsers may call, beside those that are known to mean this
-    /// server.
+    /// `quorate.admin.hosts`: host names that browsers may use for the admin port, in addition to this server's known
+    /// names.
     pub hosts: Vec<String>,
-    /// `admin.idleTimeout`.
+    /// `admin.idleTimeout`: the timeout for idle HTTP connections.
     pub idle_timeout: Duration,
-    /// HTTPS.
+    /// The HTTPS mode of the admin port.
     pub https: AdminHttps,
-    /// Its keys; `None`: it is not spoken.
+    /// The TLS settings for HTTPS. `None` if the admin port serves only plain HTTP.
     pub keys: Option<TlsSettings>,
 }
 
-/// HTTPS on the admin port, with the keys for other servers.
+/// HTTPS options of the admin port, which uses the `ssl.quorum.*` key and trust stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AdminHttps {
-    /// `admin.portUnification`: beside HTTP.
+    /// `admin.portUnification`: whether the port accepts both HTTPS and plain HTTP.
     pub beside_http: bool,
-    /// `admin.forceHttps`: HTTP is refused.
+    /// `admin.forceHttps`: whether plain HTTP is rejected.
     pub forced: bool,
-    /// `admin.needClientAuth`: who asks shows a certificate.
+    /// `admin.needClientAuth`: whether HTTPS clients must present a certificate.
     pub client_certificate: bool,
 }
 
-/// Who sees the page and what it is made of. Its znode browser wants an identity in any case.
+/// Whether viewing the web UI and the data behind it requires a login. The znode browser always requires a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PageLogin {
-    /// Everybody, as everybody sees the commands.
+    /// No login is needed, as with Apache's admin commands.
     Optional,
-    /// Who is super, or is named at the root for everything.
+    /// Access is limited to the superuser and to users to whom the ACL of `/` grants all permissions.
     Required,
 }
 
-/// `metricsProvider.className`: how metrics are spelled, and where they are.
+/// The provider selected by `metricsProvider.className`, which determines how metrics are named and where they are
+/// served.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetricsProvider {
-    /// `DefaultMetricsProvider`.
+    /// Emulates Apache's `DefaultMetricsProvider`.
     Default,
-    /// `PrometheusMetricsProvider`.
+    /// Emulates Apache's `PrometheusMetricsProvider`.
     Prometheus {
-        /// `metricsProvider.httpHost`, `metricsProvider.httpPort`: the page `/metrics` there.
+        /// The address that serves `/metrics`, from `metricsProvider.httpHost` and `metricsProvider.httpPort`.
         bind: BindAddress,
     },
-    /// `NullMetricsProvider`.
+    /// Emulates Apache's `NullMetricsProvider`.
     Null,
 }
 
-/// `4lw.commands.whitelist`.
+/// Reads `4lw.commands.whitelist`. Always adds `srvr`, and adds `isro` if read-only mode is enabled.
 pub(super) fn whitelist(r: &Reader, read_only_mode: bool) -> BTreeSet<String> {
     let text = r.text("4lw.commands.whitelist").unwrap_or_default();
     let names = text.split(',').map(str::trim).filter(|w| !w.is_empty());
@@ -88,13 +91,13 @@ pub(super) fn whitelist(r: &Reader, read_only_mode: bool) -> BTreeSet<String> {
     words
 }
 
-/// `None` when there is no admin port.
+/// Reads the admin port settings. Returns `None` if `admin.enableServer=false`.
 pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
     let port = r.int("admin.serverPort", 8080, 0..=65_535, "8080")?;
     let host = address(r, "admin.serverAddress").unwrap_or("0.0.0.0");
     let url = r.text("admin.commandURL").unwrap_or("/commands");
     let interval = r.at_least("admin.rateLimiterIntervalInMS", 300_000, 0, Instead::Lowest)?;
-    // Only this very word switches it off in Apache, too.
+    // As in Apache, only the exact string `false` disables the admin server.
     let is_off = r.text("admin.enableServer") == Some("false");
     let https = AdminHttps {
         beside_http: r.flag("admin.portUnification", false)?,
@@ -109,7 +112,8 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
         restore_enabled: r.flag("admin.restore.enabled", true)?,
         restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
-        // A sidecar in an operator's pod may connect from loopback on behalf of anybody.
+        // Distrust loopback by default in operator-managed pods, where a sidecar may proxy remote requests through
+        // loopback.
         trusts_loopback: r.flag(
             "quorate.admin.trustLoopback",
             r.plain("quorate.operatorDigest").is_none(),
@@ -155,7 +159,7 @@ fn command_url(r: &Reader, url: &str) -> Result<String, ConfigError> {
     Ok(trimmed.to_owned())
 }
 
-/// `metricsProvider.*`.
+/// Reads the `metricsProvider.*` keys.
 pub(super) fn metrics(r: &Reader) -> Result<MetricsProvider, ConfigError> {
     let key = "metricsProvider.className";
     let port = r.int("metricsProvider.httpPort", 7000, 0..=65_535, "7000")?;

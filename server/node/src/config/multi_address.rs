@@ -1,6 +1,6 @@
-//! Several addresses per server (`multiAddress.*`).
+//! Settings for servers with multiple addresses (`multiAddress.*`).
 //!
-//! Source: `QuorumPeerConfig` and `MultipleAddresses` of Apache ZooKeeper 3.9.
+//! Mirrors `QuorumPeerConfig` and `MultipleAddresses` of Apache ZooKeeper 3.9.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ const ENABLED: &str = "multiAddress.enabled";
 const CHECK: &str = "multiAddress.reachabilityCheckEnabled";
 const TIMEOUT: &str = "multiAddress.reachabilityCheckTimeoutMs";
 
-/// How servers with several addresses are reached.
+/// Settings for connecting to servers that have multiple addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MultiAddress {
-    /// `multiAddress.enabled`.
+    /// `multiAddress.enabled`: whether a server line may list multiple addresses.
     pub enabled: bool,
-    /// How long an address may be silent before the next one is tried, and a connection before it is made
-    /// anew; `None` without several addresses, and when `multiAddress.reachabilityCheckEnabled=false`.
+    /// The time after which an unresponsive address is skipped, or an unresponsive connection is reopened. `None`
+    /// unless both `multiAddress.enabled` and `multiAddress.reachabilityCheckEnabled` are true.
     pub silence_max: Option<Duration>,
 }
 
 impl MultiAddress {
-    /// Reads the keys.
+    /// Reads the `multiAddress.*` keys.
     pub(super) fn read(r: &Reader) -> Result<Self, ConfigError> {
         let values = r.with_prefix("multiAddress.");
         let value = |key: &str| {
@@ -50,7 +50,7 @@ impl MultiAddress {
         })
     }
 
-    /// Refuses several addresses where they are not enabled, as Apache does.
+    /// Rejects a member with multiple addresses unless `multiAddress.enabled` is set, as Apache does.
     pub(super) fn check(self, r: &Reader, members: &Membership) -> Result<Self, ConfigError> {
         let several = members.with_several_addresses().filter(|_| !self.enabled);
         several.map_or(Ok(self), |sid| {

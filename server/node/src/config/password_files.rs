@@ -1,4 +1,4 @@
-//! Passwords in plain files, as a mounted Secret provides them.
+//! Reads passwords from plain files, such as those of a mounted Kubernetes Secret.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -10,17 +10,18 @@ use super::error::ConfigError;
 use super::reader::Reader;
 use crate::text_file::text_of;
 
-/// Names a directory with one file for each SASL user.
+/// The key for a directory that holds one password file per SASL user, named after the user.
 pub const USERS_DIR_KEY: &str = "quorate.sasl.usersDir";
 
-/// Names a file with the password of the digest user `super`.
+/// The key for a file that holds the password of the digest user `super`.
 pub const SUPER_PASSWORD_KEY: &str = "quorate.superPasswordFile";
 
-/// The files are read every second.
+/// Maximum number of entries in the users directory. Kept low because all files are re-read every second.
 const USERS_MAX: usize = 1000;
 const FILE_LEN_MAX: u64 = 4096;
 
-/// The users and passwords of [`USERS_DIR_KEY`]. Hidden entries are skipped: the kubelet keeps its own there.
+/// Reads the users and passwords in the [`USERS_DIR_KEY`] directory. Skips hidden entries, such as the kubelet's
+/// `..data`.
 pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let Some(dir) = r.absolute_path(USERS_DIR_KEY, "/etc/zookeeper/users")? else {
         return Ok(None);
@@ -42,18 +43,18 @@ pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, Conf
     Ok(Some(users))
 }
 
-/// The password in the file of [`SUPER_PASSWORD_KEY`].
+/// Reads the superuser's password from the [`SUPER_PASSWORD_KEY`] file, if configured.
 pub(super) fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> {
     let file = r.absolute_path(SUPER_PASSWORD_KEY, "/etc/zookeeper/super")?;
     file.map(|file| password(r, SUPER_PASSWORD_KEY, &file))
         .transpose()
 }
 
-/// Line breaks at the end, as editors and `echo` add them, are not part of a password.
+/// Reads a single-line password file. Strips trailing line breaks, which editors and `echo` add.
 fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
     let refused = |why: &str| r.bad(key, format!("{} {why}", file.display()));
     let failed = |error: io::Error| unreadable(r, key, file, &error);
-    // Opening a named pipe would block.
+    // Check the file type first, because opening a named pipe would block.
     let metadata = std::fs::metadata(file).map_err(failed)?;
     if !metadata.is_file() || metadata.len() > FILE_LEN_MAX {
         let why =

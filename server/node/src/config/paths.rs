@@ -1,8 +1,8 @@
-//! The paths of the configuration.
+//! Detects mistakes in the paths in `zoo.cfg`.
 //!
-//! A directory that is not there is made, so a path that says something else than it was meant to would make an
-//! empty database, and a server that has forgotten everything. Apache warns of relative paths; it makes a
-//! directory `"` or `~` where the value has such a part. Where one is there, it may have the data and is used.
+//! A missing data directory is created, so a mistyped path would start the server with an empty database. Apache only
+//! warns about relative paths, and literally creates a directory named `"` or `~` if the value has such a component.
+//! Quorate rejects these paths unless the directory already exists, in which case it may hold the data and is used.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,8 @@ use super::error::ConfigError;
 use super::reader::Reader;
 use super::stray::stray;
 
-/// What does not mean in a path what it means to a shell.
+/// Returns a hint if the path contains syntax that `zoo.cfg` takes literally, such as quotes, `~`, variables or a drive
+/// letter.
 fn fault(value: &str) -> Option<&'static str> {
     let drive = value.strip_prefix(|c: char| c.is_ascii_alphabetic());
     if let Some(stray) = stray(value) {
@@ -26,7 +27,7 @@ fn fault(value: &str) -> Option<&'static str> {
     }
 }
 
-/// Where a database is: `dataDir` or `dataLogDir`.
+/// Reads and validates the directory in `key`, which is `dataDir` or `dataLogDir`.
 pub(super) fn directory(r: &Reader, key: &str) -> Result<Option<PathBuf>, ConfigError> {
     let Some(value) = r.plain(key) else {
         return Ok(None);
@@ -51,7 +52,8 @@ pub(super) fn directory(r: &Reader, key: &str) -> Result<Option<PathBuf>, Config
     Ok(Some(as_apache_reads(path)))
 }
 
-/// The same directory by the name that Apache gave it: it takes each byte of the file for a character.
+/// Falls back to the directory that Apache would have created for a non-ASCII path, if only that directory exists.
+/// Apache decodes `zoo.cfg` as Latin-1, which garbles UTF-8 names.
 fn as_apache_reads(path: PathBuf) -> PathBuf {
     let Some(text) = path.to_str().filter(|text| !text.is_ascii()) else {
         return path;
@@ -65,13 +67,14 @@ fn as_apache_reads(path: PathBuf) -> PathBuf {
     }
 }
 
-/// What is wrong with the path in `key`, if that explains why there is no such file.
+/// Returns an error if the path in `key` has a syntax mistake that would explain a missing file.
 pub(super) fn misspelt(r: &Reader, key: &str) -> Option<ConfigError> {
     let fault = r.raw(key).and_then(fault);
     fault.map(|fault| r.bad(key, fault))
 }
 
-/// Says which key names a file that cannot be read, and what is wrong with its path.
+/// Attributes an I/O error to the key whose value is the failing path, and adds a remedy. Returns other errors
+/// unchanged.
 pub(super) fn explained(r: &Reader, error: ConfigError) -> ConfigError {
     let ConfigError::Io { path, op, source } = &error else {
         return error;
@@ -142,7 +145,7 @@ mod tests {
         let r = reader(&format!("dataDir={}", odd.display()));
         assert_eq!(directory(&r, "dataDir").unwrap(), Some(odd));
         assert_eq!(r.judge_rest().unwrap().len(), 1);
-        // One byte, one character: what Apache made of a file in UTF-8.
+        // The directory that Apache creates when it decodes the UTF-8 name `später` as Latin-1.
         let apache = home.path().join("sp\u{c3}\u{a4}ter");
         std::fs::create_dir(&apache).unwrap();
         let r = reader(&format!("dataDir={}/später", home.path().display()));

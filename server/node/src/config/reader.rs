@@ -1,9 +1,9 @@
-//! Typed access to the keys; remembers which were read, to judge the rest.
+//! Typed access to configuration keys. Tracks which keys were read, so that the rest can be reported.
 //!
-//! Precedence as in Apache ZooKeeper 3.9, whose `QuorumPeerConfig` makes every line of `zoo.cfg` that
-//! it has no field for a system property `zookeeper.<key>`, over a `-D` of that name. Properties
-//! without that prefix (`jute.maxbuffer`) it hears as `-D` only; here a line of `zoo.cfg` does too,
-//! under the `-D`. A line that says `zookeeper.<key>` counts least.
+//! Precedence follows `QuorumPeerConfig` of Apache ZooKeeper 3.9, which turns every `zoo.cfg` line that it has no field
+//! for into the system property `zookeeper.<key>`, overriding a `-D` of that name. Apache reads unprefixed properties
+//! such as `jute.maxbuffer` only from `-D`; Quorate also accepts them in `zoo.cfg`, with lower precedence than `-D`. A
+//! `zoo.cfg` line spelled `zookeeper.<key>` has the lowest precedence.
 
 mod numbers;
 
@@ -21,16 +21,16 @@ use super::stray::{quotes, stray};
 
 pub(super) use numbers::Instead;
 
-/// Where a value stands.
+/// The place where a configuration value was defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A line of the file, counted from 1.
+    /// A 1-based line number in the configuration file.
     Line(usize),
-    /// A `-D` definition in this variable.
+    /// A `-D` property in the named environment variable or script.
     Flag(&'static str),
 }
 
-/// One value, where it stands, and the key as written there.
+/// A configuration value, with its origin and the key as spelled at that origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Value {
     pub(super) origin: Origin,
@@ -38,18 +38,18 @@ pub(super) struct Value {
     pub(super) value: String,
 }
 
-/// The value of each key, by its name without the prefix `zookeeper.`.
+/// The merged view of a configuration file and the `-D` properties, indexed by key without the `zookeeper.` prefix.
 pub(super) struct Reader {
     path: PathBuf,
     keys: BTreeMap<String, Value>,
-    /// Lines that a later one of the same key overrules with something else, counted from 1.
+    /// For each key, the 1-based number of a line whose value was overridden by a different value.
     overruled: BTreeMap<String, usize>,
     read: RefCell<BTreeSet<String>>,
     warnings: RefCell<Vec<String>>,
 }
 
 impl Reader {
-    /// Takes the file's text and the definitions beside it.
+    /// Parses the file contents `text` and merges in the `-D` properties of `flags` by precedence.
     pub(super) fn new(path: &Path, text: &str, flags: &Flags) -> Self {
         let mut ranked: BTreeMap<String, (u8, Value)> = BTreeMap::new();
         let mut overruled = BTreeMap::new();
@@ -116,7 +116,7 @@ impl Reader {
         self.keys.get(key)
     }
 
-    /// Something that is not refused, but that the operator should know; said once.
+    /// Records a warning for the user, with secrets redacted. Duplicate warnings are dropped.
     pub(super) fn warn(&self, text: impl Into<String>) {
         let text = secrets::masked(&text.into());
         let mut warnings = self.warnings.borrow_mut();
@@ -125,7 +125,7 @@ impl Reader {
         }
     }
 
-    /// An error at `key`.
+    /// Builds an error that points to the definition of `key`, with secrets redacted.
     pub(super) fn bad(&self, key: &str, why: impl Into<String>) -> ConfigError {
         let mut why = secrets::masked(&why.into());
         let found = self.keys.get(key);
@@ -162,10 +162,11 @@ impl Reader {
         }
     }
 
-    /// The value as it is; `None` when absent or empty.
+    /// Returns the value of `key`, or `None` if it is unset or empty. Warns about likely typos such as surrounding
+    /// quotes.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         let value = self.plain(key)?;
-        // Passwords may have any character.
+        // Passwords may contain any character, so check them only for surrounding quotes.
         let stray = if secrets::is_secret(key) {
             quotes(value)
         } else {
@@ -177,14 +178,14 @@ impl Reader {
         Some(value)
     }
 
-    /// The same, of which the caller says itself what is wrong with it.
+    /// Like `text`, but does not warn about likely typos. For callers that report those themselves.
     pub(super) fn plain(&self, key: &str) -> Option<&str> {
         self.value(key)
             .map(|p| p.value.as_str())
             .filter(|v| !v.is_empty())
     }
 
-    /// The path of a file, from the root: a server is started from anywhere.
+    /// Reads a path and rejects it if it is relative, because the server's working directory is arbitrary.
     pub(super) fn absolute_path(
         &self,
         key: &str,
@@ -200,7 +201,7 @@ impl Reader {
         Ok(path)
     }
 
-    /// All keys with this beginning, by what follows it.
+    /// Returns the suffix and value of each key that starts with `prefix`, and marks those keys as read.
     pub(super) fn with_prefix(&self, prefix: &str) -> Vec<(&str, &Value)> {
         let mut out = Vec::new();
         for (key, value) in self.keys.range(prefix.to_owned()..) {
@@ -213,7 +214,8 @@ impl Reader {
         out
     }
 
-    /// The keys that Apache has as system properties, under their full names; secrets hidden.
+    /// Returns the settings that Apache would hold as system properties, under their full names and with secrets
+    /// redacted.
     pub(super) fn properties(&self) -> BTreeMap<String, String> {
         let keys = self.keys.iter();
         keys.filter_map(|(name, value)| {
@@ -227,17 +229,18 @@ impl Reader {
         .collect()
     }
 
-    /// The value as it is written, whatever the key means.
+    /// Returns the value of any key, even if it is empty or the key is unknown. Does not mark the key as read.
     pub(super) fn raw(&self, name: &str) -> Option<&str> {
         self.keys.get(name).map(|value| value.value.as_str())
     }
 
-    /// The line that says something else under the same key, and does not count.
+    /// Returns the number of a line that sets the key `name` to a different value and was overridden, if there is one.
     pub(super) fn overruled(&self, name: &str) -> Option<usize> {
         self.overruled.get(name).copied()
     }
 
-    /// An error for a key that must be there, at the line that has it in the wrong letter case if there is one.
+    /// Builds the error for a missing required key. If the key is present in the wrong letter case, the error points to
+    /// that line.
     pub(super) fn missing(&self, key: &'static str, remedy: &'static str) -> ConfigError {
         let other = self
             .names()
@@ -252,15 +255,15 @@ impl Reader {
         }
     }
 
-    /// Names of all keys that the file has.
+    /// Iterates over the names of all keys that are set, in the file or by `-D`.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.keys.keys().map(String::as_str)
     }
 
-    /// Refuses keys that only other upper and lower case keeps from being heard, where that would be unsafe.
+    /// Checks for keys in the wrong letter case that would be unsafe to ignore.
     ///
     /// # Errors
-    /// The first one, with the right spelling.
+    /// Fails on the first membership or security key in the wrong case. The message gives the correct spelling.
     pub(super) fn check_letter_case(&self) -> Result<(), ConfigError> {
         for (name, Value { origin, key, .. }) in &self.keys {
             let is_ours = matches!(origin, Origin::Line(_)) || name != key;
@@ -271,7 +274,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Judges every key that nothing has read; all warnings, or the first that is unsafe to ignore.
+    /// Checks the keys that were never read, and returns all accumulated warnings. Fails on the first key that is
+    /// unsafe to ignore.
     pub(super) fn judge_rest(&self) -> Result<Vec<String>, ConfigError> {
         let (mut without, mut unknown) = (Vec::new(), Vec::new());
         for (name, Value { origin, key, value }) in &self.keys {
@@ -294,7 +298,8 @@ impl Reader {
                     );
                     return Err(self.bad(name, why));
                 }
-                // Definitions of other programs of the Java machine are none of our business.
+                // Silently ignore unknown `-D` properties without the `zookeeper.` prefix: they are meant for other
+                // Java code.
                 None if matches!(origin, Origin::Flag(_)) && name == key => {}
                 None => match keys::meant_by(name) {
                     Some(right) => self.warn(format!("{key}: unknown key, ignored; write {right}")),
@@ -315,7 +320,7 @@ impl Reader {
     }
 }
 
-/// Without the prefix that the manual shows.
+/// Strips the optional `zookeeper.` prefix from a key.
 pub(super) fn bare(key: &str) -> &str {
     key.strip_prefix("zookeeper.").unwrap_or(key)
 }
@@ -408,7 +413,8 @@ mod tests {
         );
     }
 
-    /// The operator refuses its own keys in these two spellings: by a third one somebody could set them.
+    /// The Kubernetes operator blocks user overrides of its keys as `<key>` and `zookeeper.<key>`. A third accepted
+    /// spelling would bypass that check.
     #[test]
     fn a_key_has_two_spellings_and_no_other() {
         for key in keys::all() {

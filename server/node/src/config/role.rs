@@ -1,4 +1,4 @@
-//! What `peerType` and `electionAlg` say about a server that its line among the members says otherwise or not at all.
+//! Validates `electionAlg`, and checks `peerType` against the role in this server's `server.N` line.
 
 use zk_wire::membership::{Role, ServerSpec};
 
@@ -9,7 +9,8 @@ use super::settings::Mode;
 const PEER_TYPE: &str = "peerType";
 const ELECTION: &str = "electionAlg";
 
-/// Checks both. The server lines decide who observes, as with Apache's servers: all members have to know it.
+/// Validates `electionAlg` and `peerType`. As in Apache, the server lines decide the role, because all members must
+/// agree on it. A conflicting `peerType` only causes a warning.
 pub(super) fn check(
     r: &Reader,
     mode: &Mode,

@@ -1,5 +1,5 @@
-//! The keys that a server takes while it runs, where whoever wrote the file asks for it by giving its
-//! settings a revision. All others wait for the next start.
+//! Settings that can be reloaded while the server runs. Reloading is opt-in: `zoo.cfg` must set
+//! `quorate.settings.revision`. Changes to all other keys take effect at the next start.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,13 +20,13 @@ use super::reader::{Instead, Reader};
 use super::settings::{ms, to_usize};
 use super::zones::Zones;
 
-/// The name of the settings that the file has now.
+/// The key whose value labels the current revision of the settings in `zoo.cfg`.
 const REVISION: &str = "quorate.settings.revision";
 
-/// Longest such name, bytes.
+/// Maximum length of the revision label in bytes.
 const REVISION_LEN_MAX: usize = 64;
 
-/// What keys begin with that say who the members are: those change by reconfigurations.
+/// Prefixes of the membership keys. Reloads ignore these keys, because the membership changes through reconfiguration.
 const OF_MEMBERS: [&str; 5] = [
     "server.",
     "group.",
@@ -38,30 +38,29 @@ const OF_MEMBERS: [&str; 5] = [
 /// The settings that may change while the server runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuntimeSettings {
-    /// `quorate.settings.revision`; `None`: the file is read at the start only.
+    /// `quorate.settings.revision`. If `None`, `zoo.cfg` is read only at startup.
     pub revision: Option<String>,
-    /// `maxClientCnxns` per address and listener; `None`: no limit.
+    /// `maxClientCnxns`: the maximum number of connections per client IP address and listener. `None` means unlimited.
     pub connections_per_ip_max: Option<usize>,
-    /// `maxCnxns` per listener; `None`: no limit.
+    /// `maxCnxns`: the maximum number of connections per listener. `None` means unlimited.
     pub connections_max: Option<usize>,
-    /// `nio.sessionlessCnxnTimeout`: a connection has this long to ask for a session.
+    /// `nio.sessionlessCnxnTimeout`: the time within which a new connection must request a session.
     pub sessionless_timeout: Duration,
-    /// `clientTcpKeepAlive`, of connections that begin.
+    /// `clientTcpKeepAlive`: whether to enable TCP keepalive on new client connections.
     pub tcp_keep_alive: bool,
-    /// Words of `4lw.commands.whitelist`; `*` is all.
+    /// The four-letter words enabled by `4lw.commands.whitelist`. `*` enables all of them.
     pub four_letter_words: BTreeSet<String>,
-    /// `fsync.warningthresholdms`.
+    /// `fsync.warningthresholdms`: an fsync that takes longer than this logs a warning.
     pub fsync_warning: Duration,
-    /// `quorate.log.level`; `None`: those that the process began with.
+    /// `quorate.log.level`. If `None`, the log levels from process startup apply.
     pub log_levels: Option<Levels>,
-    /// `quorate.zone` and `quorate.zone.N`.
+    /// The availability zones of the servers, from `quorate.zone` and `quorate.zone.N`.
     pub zones: Zones,
-    /// `DigestAuthenticationProvider.superDigest`, `quorate.operatorDigest`, and clients in the file of the
-    /// users of SASL.
+    /// The superuser digests and the SASL users with which clients can authenticate.
     pub credentials: Credentials,
-    /// How clients log in by Kerberos, from that file; `None`: they do not.
+    /// The Kerberos settings for clients, from the JAAS file. `None` if clients cannot use Kerberos.
     pub kerberos: Option<Arc<ClientKerberos>>,
-    /// How servers prove who they are, with the users in that file; `None`: they do not.
+    /// SASL authentication between servers, with credentials from the JAAS file. `None` if it is disabled.
     pub peer_auth: Option<PeerAuthSettings>,
 }
 
@@ -91,7 +90,7 @@ impl RuntimeSettings {
         })
     }
 
-    /// Leaves the users of SASL as they were `before`.
+    /// Restores the SASL credentials of clients and servers from the previous settings, `before`.
     pub fn keep_users(&mut self, before: &Self) {
         let users = &before.credentials.sasl_users;
         self.credentials.sasl_users.clone_from(users);
@@ -99,13 +98,13 @@ impl RuntimeSettings {
         self.peer_auth.clone_from(&before.peer_auth);
     }
 
-    /// Whether clients can log in by SASL.
+    /// Whether clients can authenticate with SASL (DIGEST-MD5 or Kerberos).
     #[must_use]
     pub fn has_sasl(&self) -> bool {
         self.credentials.sasl_users.is_some() || self.kerberos.is_some()
     }
 
-    /// Whether the users of SASL, clients or servers, are those that they were `before`.
+    /// Whether the SASL credentials of clients and servers are the same as in `before`.
     #[must_use]
     pub fn has_users_of(&self, before: &Self) -> bool {
         self.credentials.sasl_users == before.credentials.sasl_users
@@ -114,7 +113,7 @@ impl RuntimeSettings {
     }
 }
 
-/// Whether a server takes this key, without `zookeeper.`, while it runs.
+/// Whether `key` (without the `zookeeper.` prefix) can be changed without a restart.
 #[must_use]
 pub fn is_runtime(key: &str) -> bool {
     keys::find(key).is_some_and(|known| RUNTIME_KEYS.contains(&known.name))
@@ -151,14 +150,14 @@ fn revision(r: &Reader) -> Result<Option<String>, ConfigError> {
     Ok(Some(text.to_owned()))
 }
 
-/// The revision that a file gives its settings, whatever else is wrong with it.
+/// Extracts a valid `quorate.settings.revision` from the contents of `zoo.cfg`, even if other settings are invalid.
 #[must_use]
 pub fn revision_of(path: &Path, flags: &Flags, text: &str) -> Option<String> {
     revision(&Reader::new(path, text, flags)).unwrap_or_default()
 }
 
-/// The keys, without `zookeeper.`, whose values differ between two texts of one file; the members and the
-/// revision do not count.
+/// Returns the keys (without the `zookeeper.` prefix) whose values differ between two versions of `zoo.cfg`. Ignores
+/// the membership keys and the revision.
 #[must_use]
 pub fn changed_keys(path: &Path, flags: &Flags, before: &str, after: &str) -> BTreeSet<String> {
     let (before, after) = (

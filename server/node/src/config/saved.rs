@@ -1,5 +1,5 @@
-//! The files that people write, saved as editors, Windows and old programs do: each says what the clean one says, or is
-//! refused with the cause.
+//! Tests that hand-edited configuration files work in any common encoding and line-ending style. Each variant must
+//! parse like the clean file, or be rejected with an error that gives the cause.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,12 +20,12 @@ const JAAS: &str = "// f\u{fc}r Bob\nServer {\n    \
                     user_bob=\"b\u{fc}b s\";\n};\n";
 const MY_ID: &str = "1\n";
 
-/// The names of the files, as [`Files`] has them.
+/// The names of the test files, in the same order as in [`Files`].
 const NAMES: [&str; 4] = ["zoo.cfg", "members.100000005", "jaas.conf", "myid"];
 
 type Files = [Vec<u8>; 4];
 
-/// What a server makes of them: the members, a number, the users and their passwords.
+/// The parsed settings that the tests compare across encodings.
 #[derive(Debug, PartialEq)]
 struct Meaning {
     members: Membership,
@@ -34,7 +34,7 @@ struct Meaning {
     warnings: Vec<String>,
 }
 
-/// The clean files, in a directory.
+/// Returns the contents of the reference files, with `dir` as the data directory.
 fn clean(dir: &Path) -> [String; 4] {
     let here = dir.display().to_string();
     [ZOO_CFG, DYNAMIC, JAAS, MY_ID].map(|text| text.replace("HERE", &here))
@@ -61,12 +61,12 @@ fn wide(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }
 
-/// One byte per character.
+/// Encodes `text` as Latin-1.
 fn latin(text: &str) -> Vec<u8> {
     text.chars().map(|c| u8::try_from(c).unwrap()).collect()
 }
 
-/// Every way to save a text.
+/// Returns labeled variants of `text` with different encodings, line endings and padding.
 fn ways(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let marked = format!("\u{feff}{text}");
     let windows = text.replace('\n', "\r\n");
@@ -141,14 +141,14 @@ fn keys_in_other_letter_case_are_refused_or_named() {
         let cause = format!("are case-sensitive; write {}", &old[..4]);
         assert!(said.contains(&cause), "{new}: {said}");
     }
-    // Apache's servers pass over them as well, and start.
+    // Non-critical keys in the wrong letter case only cause a warning, because Apache also ignores them and starts.
     let found = with("tickTime", "ticktime").unwrap();
     assert_eq!(found.tick_ms, 3000);
     assert_eq!(
         found.warnings,
         ["ticktime: unknown key, ignored; write tickTime"]
     );
-    // The role and hosts of a server may be written in any way.
+    // The role in a server line is case-insensitive.
     assert_eq!(
         with("participant", "Participant")
             .unwrap()

@@ -1,37 +1,37 @@
-//! What nobody is shown of the configuration, whichever way it goes out: commands and four-letter words,
-//! errors and warnings in the log and in `/v1/status`, the page, the audit log.
+//! Redacts secrets from configuration data before it appears in admin commands, four-letter words, logs, `/v1/status`,
+//! the web UI or the audit log.
 //!
-//! A value is a secret by its key, and text of any kind may have such keys with their values in it:
-//! definitions of the Java machine, options of a JAAS file, passwords of URLs.
+//! A value is classified as secret by the name of its key. Free text is also scanned for embedded secrets: `-D`
+//! properties, JAAS options and credentials in URLs.
 
 use zk_wire::properties;
 
-/// What stands for a secret.
+/// The placeholder that replaces a redacted secret.
 pub(crate) const HIDDEN: &str = "(hidden)";
 
-/// Words in the names of keys whose values are secrets.
+/// Substrings that mark a key name as holding a secret.
 const WORDS: [&str; 5] = ["password", "passwd", "passphrase", "secret", "credential"];
 
-/// Unless the value says where the secret is, which the name ends with.
+/// Suffixes of keys that hold the location of a secret, not the secret itself, such as `passwordPath`.
 const PLACES: [&str; 3] = ["path", "file", "location"];
 
-/// Ends of the names of keys whose values are secrets, or hashes from which one can be guessed.
+/// Suffixes of keys that hold a secret, or a hash from which a secret could be brute-forced.
 const ENDS: [&str; 3] = ["digest", "token", "apikey"];
 
-/// What begins the name of a user in a JAAS file, whose value is the password.
+/// Prefix of the JAAS options `user_<name>`, whose values are passwords.
 const JAAS_USER: &str = "user_";
 
-/// Whether the value of a key must not be shown.
+/// Whether the value of `key` must be redacted.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     let named = WORDS.iter().any(|word| key.contains(word));
     let is_place = PLACES.iter().any(|end| key.ends_with(end));
-    // The keys `authProvider.NAME` have classes, whatever they are called.
+    // `authProvider.NAME` holds a class name, so it is not secret even if `NAME` is `digest`.
     let ends = ENDS.iter().any(|end| key.ends_with(end)) && !key.contains("authprovider.");
     (named && !is_place) || ends
 }
 
-/// A value as it may be shown.
+/// Returns `value` for display: fully hidden if `key` is secret, otherwise with embedded secrets masked.
 pub(crate) fn shown(key: &str, value: &str) -> String {
     if is_secret(key) && !value.is_empty() {
         return HIDDEN.to_owned();
@@ -39,18 +39,18 @@ pub(crate) fn shown(key: &str, value: &str) -> String {
     masked(value)
 }
 
-/// Any text, without the secrets that it names as such.
+/// Redacts secret `key=value` pairs and URL credentials in arbitrary text.
 pub(crate) fn masked(text: &str) -> String {
     without_logins(&without_values(text))
 }
 
-/// A file of the configuration, line by line; a comment that speaks of secrets is hidden as a whole.
+/// Redacts a properties file line by line. A comment that mentions a secret is hidden entirely.
 pub(crate) fn masked_file(text: &str) -> String {
     let spans = properties::spans(text);
     let mut secrets = spans.iter().filter(|(p, _)| is_secret(&p.key)).peekable();
     let mut out = Vec::new();
     for (number, line) in (1..).zip(text.split('\n')) {
-        // A value may go on in the lines that follow.
+        // A secret value may span continuation lines, so advance to the next secret only after its last line.
         while secrets.next_if(|(_, last)| *last < number).is_some() {}
         match secrets.peek() {
             Some((property, _)) if property.line == number => {
@@ -79,7 +79,7 @@ fn masked_line(line: &str) -> String {
     masked(line)
 }
 
-/// Hides what stands behind `=` and a name of a secret.
+/// Redacts the value of each `name=value` pair whose name indicates a secret.
 fn without_values(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -103,7 +103,8 @@ fn without_values(text: &str) -> String {
     out
 }
 
-/// Length of the value at the beginning: to the quote that ends it, or to the next blank.
+/// Returns the byte length of the value that starts `text`: through the closing quote, or up to white space or `;` if
+/// unquoted.
 fn value_len(text: &str) -> usize {
     let quote = text.chars().next().filter(|c| matches!(c, '"' | '\''));
     let mut escaped = false;
@@ -119,7 +120,7 @@ fn value_len(text: &str) -> usize {
     text.len()
 }
 
-/// Hides who logs in at the host of a URL.
+/// Redacts the `user:password` part of each URL in `text`.
 fn without_logins(text: &str) -> String {
     const BEFORE: &str = "://";
     let mut out = String::with_capacity(text.len());
@@ -127,7 +128,7 @@ fn without_logins(text: &str) -> String {
     while let Some((before, after)) = rest.split_once(BEFORE) {
         out.push_str(before);
         out.push_str(BEFORE);
-        // A password may have signs in it that end the host elsewhere.
+        // Do not stop at `/`, `?` or `#`, which normally end the authority: a password may contain them.
         let end = after.find(|c: char| c.is_whitespace() || "\"'<>".contains(c));
         let (host, behind) = after.split_at(end.unwrap_or(after.len()));
         match host.rsplit_once('@') {

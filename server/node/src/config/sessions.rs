@@ -1,4 +1,4 @@
-//! How long sessions last, and which kinds of sessions and nodes there are.
+//! Settings for session timeouts, suspended connections, heartbeats, and optional session and znode types.
 
 use zk_core::config::HEARTBEAT_TIMEOUT_MS;
 use zk_core::{HoldSettings, NodeKinds, SessionKinds};
@@ -6,18 +6,18 @@ use zk_core::{HoldSettings, NodeKinds, SessionKinds};
 use super::error::ConfigError;
 use super::reader::{Instead, Reader};
 
-/// How long sessions may be silent, and which kinds there are.
+/// The allowed range of session timeouts and the enabled session types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionSettings {
-    /// `minSessionTimeout`, ms.
+    /// `minSessionTimeout`: the shortest session timeout that a client can negotiate.
     pub timeout_min_ms: i32,
-    /// `maxSessionTimeout`, ms.
+    /// `maxSessionTimeout`: the longest session timeout that a client can negotiate.
     pub timeout_max_ms: i32,
-    /// Local sessions, read-only mode.
+    /// Whether local sessions and read-only mode are enabled.
     pub kinds: SessionKinds,
 }
 
-/// Sessions.
+/// Reads the session settings. The minimum and maximum timeouts default to 2 and 20 ticks.
 pub(super) fn sessions(r: &Reader, tick_ms: u64) -> Result<SessionSettings, ConfigError> {
     let ticks = |n: i64| i64::try_from(tick_ms).unwrap_or(i64::MAX).saturating_mul(n);
     let bound = |key, default: i64| -> Result<i32, ConfigError> {
@@ -46,7 +46,7 @@ pub(super) fn sessions(r: &Reader, tick_ms: u64) -> Result<SessionSettings, Conf
     })
 }
 
-/// Bounds of what is held for clients between two leaders.
+/// Reads the limits on client connections and requests that are suspended during a leader change (`quorate.hold.*`).
 pub(super) fn hold(r: &Reader) -> Result<HoldSettings, ConfigError> {
     let default = HoldSettings::default();
     Ok(HoldSettings {
@@ -56,10 +56,11 @@ pub(super) fn hold(r: &Reader) -> Result<HoldSettings, ConfigError> {
     })
 }
 
-/// Shortest time-out of heartbeats, ms: a process may well pause for a tenth of a second.
+/// Minimum heartbeat timeout. Shorter timeouts are unsafe because a healthy process can easily pause for 100 ms.
 const HEARTBEAT_TIMEOUT_MIN_MS: u64 = 500;
 
-/// How long a leader and a learner of ours may be silent; 0: for as long as `syncLimit` says.
+/// Reads the heartbeat timeout between a Quorate leader and its Quorate learners. 0 disables heartbeats, so that only
+/// `syncLimit` applies.
 pub(super) fn heartbeat_timeout_ms(r: &Reader) -> Result<u64, ConfigError> {
     let key = "quorate.heartbeat.timeoutMs";
     let timeout_ms = r.count(key, HEARTBEAT_TIMEOUT_MS, 0, "2000")?;
@@ -73,7 +74,7 @@ pub(super) fn heartbeat_timeout_ms(r: &Reader) -> Result<u64, ConfigError> {
     Ok(timeout_ms)
 }
 
-/// Containers, TTL nodes, quotas.
+/// Reads the settings for container znodes, TTL znodes and quota enforcement.
 pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
     let default = NodeKinds::default();
     let (interval, per_minute) = (
@@ -88,7 +89,7 @@ pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
             1,
             "60000",
         )?,
-        // With 0 and less, Apache's servers remove none.
+        // Replace values below 1 with the default. With such a value, Apache would never delete any container znode.
         containers_per_minute_max: r.at_least(
             "znode.container.maxPerMinute",
             per_minute,

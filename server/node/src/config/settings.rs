@@ -1,4 +1,4 @@
-//! The settings, typed and checked.
+//! Loads and validates the complete server configuration as `Settings`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,12 +29,12 @@ use super::traces::{self, TraceSettings};
 use super::{paths, role, storage};
 use crate::text_file::text_of;
 
-/// Where to listen.
+/// The address on which a listener binds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BindAddress {
-    /// All addresses of the machine, of both families where it has them.
+    /// The given port on all local addresses, both IPv4 and IPv6 where available.
     All(u16),
-    /// One host, resolved before each attempt.
+    /// A specific host and port. The host name is resolved before each bind attempt.
     Host(HostPort),
 }
 
@@ -47,35 +47,35 @@ impl std::fmt::Display for BindAddress {
     }
 }
 
-/// Alone or in an ensemble.
+/// Whether the server runs standalone or as part of an ensemble.
 #[derive(Debug, Clone)]
 pub enum Mode {
-    /// One server without election and epochs.
+    /// A single server, without elections or epochs.
     Standalone,
-    /// A member.
+    /// A server in a replicated ensemble.
     Ensemble {
-        /// Own id.
+        /// This server's id.
         sid: Sid,
-        /// All members.
+        /// The ensemble's membership at startup.
         membership: Membership,
     },
 }
 
-/// Where the members were found.
+/// The source from which the membership was loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembersFrom {
-    /// In the server lines of `zoo.cfg`, or nowhere.
+    /// The `server.N` lines of `zoo.cfg`, which may be absent.
     Lines,
-    /// In the file that `dynamicConfigFile` names.
+    /// The file named by `dynamicConfigFile`.
     Dynamic(PathBuf),
-    /// In the file that `quorate.members.file` names.
+    /// The file named by `quorate.members.file`.
     File(PathBuf),
-    /// In the server lines of `zoo.cfg`, which are newer than that file.
+    /// The `server.N` lines of `zoo.cfg`, because the `quorate.members.file` at the given path is older or missing.
     LinesBeside(PathBuf),
 }
 
 impl MembersFrom {
-    /// The file of `quorate.members.file`, which is written when the members change.
+    /// Returns the path of `quorate.members.file`, if configured. Membership changes are written to that file.
     #[must_use]
     pub fn file(&self) -> Option<&Path> {
         match self {
@@ -85,116 +85,121 @@ impl MembersFrom {
     }
 }
 
-/// Everything that a server is given.
+/// The complete, validated configuration of a server.
 #[derive(Clone)]
 pub struct Settings {
-    /// The file.
+    /// The path of `zoo.cfg`.
     pub path: PathBuf,
-    /// Standalone or member.
+    /// Whether the server runs standalone or as part of an ensemble.
     pub mode: Mode,
-    /// The members that were proposed last, where they are newer than those of the file.
+    /// The last proposed membership found on disk, if it is newer than the committed membership.
     pub proposed: Option<Membership>,
-    /// `dataDir`.
+    /// `dataDir`: the directory for snapshots and `myid`.
     pub data_dir: PathBuf,
-    /// `dataLogDir`.
+    /// `dataLogDir`: the directory for the transaction log. Defaults to `dataDir`.
     pub data_log_dir: PathBuf,
-    /// The client listener; `None`: no clients.
+    /// The bind address of the plaintext client port, if one is configured.
     pub client: Option<BindAddress>,
-    /// `clientPortAddress`: no server line opens the port of `client` to more.
+    /// `clientPortAddress`. It restricts the client listener even if the `server.N` line has the wildcard address.
     pub client_kept_to: Option<String>,
-    /// `quorate.plainClientPort`: the port of `client` is opened.
+    /// `quorate.plainClientPort`: whether the server listens on the plaintext client port.
     pub plain_client_port: bool,
-    /// `clientPortListenBacklog`.
+    /// `clientPortListenBacklog`: the TCP listen backlog of the client port.
     pub client_backlog: u32,
-    /// What clients may ask for.
+    /// Limits on client requests, connections and memory use.
     pub limits: Limits,
-    /// TLS of clients; `None`: no port speaks it.
+    /// TLS settings for clients. `None` if no client port accepts TLS.
     pub tls: Option<TlsSettings>,
-    /// TLS between servers; `None`: they speak plainly.
+    /// TLS settings for connections between servers. `None` if those connections use only plaintext.
     pub peer_tls: Option<PeerTlsSettings>,
-    /// Who clients can be.
+    /// Client authentication and ACL settings.
     pub auth: AuthSettings,
-    /// Sessions.
+    /// Session timeout limits and enabled session types.
     pub sessions: SessionSettings,
-    /// Containers, TTL nodes, quotas.
+    /// Settings for container znodes, TTL znodes and quota enforcement.
     pub kinds: NodeKinds,
-    /// What clients may leave here while there is no leader.
+    /// Limits on the client connections and requests that are suspended while there is no leader.
     pub hold: HoldSettings,
-    /// Whether the leadership is transferred without an election.
+    /// `quorate.handOver`: whether a leader transfers leadership before it stops, which avoids an election.
     pub transfer: bool,
-    /// What reconfig may do.
+    /// Settings that enable and restrict dynamic reconfiguration.
     pub reconfig: ReconfigSettings,
-    /// `tickTime`, ms.
+    /// `tickTime`: the length of a tick in milliseconds.
     pub tick_ms: u64,
-    /// `initLimit`, ticks.
+    /// `initLimit`: the number of ticks that a learner has to connect to the leader and synchronize.
     pub init_limit: u64,
-    /// `syncLimit`, ticks.
+    /// `syncLimit`: the number of ticks without a response after which a leader or learner drops their connection.
     pub sync_limit: u64,
-    /// `quorate.heartbeat.timeoutMs`; 0: no heartbeats.
+    /// `quorate.heartbeat.timeoutMs`: the heartbeat timeout between leader and learners. 0 disables heartbeats.
     pub heartbeat_timeout_ms: u64,
-    /// `snapCount`, transactions.
+    /// `snapCount`: the number of logged transactions that triggers a snapshot.
     pub snap_count: u64,
-    /// `snapSizeLimitInKb` in bytes; [`u64::MAX`] when off.
+    /// `snapSizeLimitInKb` in bytes: the log growth that triggers a snapshot. [`u64::MAX`] if disabled.
     pub snap_bytes: u64,
-    /// `commitLogCount`: transactions that are kept in memory for learners.
+    /// `commitLogCount`: the maximum number of committed transactions kept in memory to synchronize learners.
     pub history_len: usize,
-    /// `preAllocSize` in bytes.
+    /// `preAllocSize` in bytes: the step by which transaction log files are preallocated.
     pub preallocate_bytes: u64,
-    /// `datadir.autocreate`.
+    /// `datadir.autocreate`: whether missing data directories are created.
     pub create_data_dir: bool,
-    /// `db.autocreate`.
+    /// `db.autocreate`. If false, a server with an empty data directory does not vote until a leader has synchronized
+    /// it or an `initialize` file exists.
     pub create_database: bool,
-    /// `snapshot.trust.empty`.
+    /// `snapshot.trust.empty`: whether the server may start from a transaction log without any snapshot.
     pub trust_log_alone: bool,
-    /// `snapshotSizeFactor`; `None` when negative: the log on disk is not read for learners.
+    /// `snapshotSizeFactor`: the maximum size of a DIFF read from the on-disk log, as a fraction of the snapshot size.
+    /// `None` (a negative value) disables such DIFFs.
     pub diff_factor: Option<f64>,
-    /// `autopurge.snapRetainCount`, or `None` when `autopurge.purgeInterval` is 0.
+    /// `autopurge.snapRetainCount`: the number of snapshots to keep. `None` if `autopurge.purgeInterval` disables
+    /// purging.
     pub retain: Option<usize>,
-    /// `quorumListenOnAllIPs`.
+    /// `quorumListenOnAllIPs`: whether the quorum and election ports bind to all local addresses.
     pub quorum_listen_all: bool,
-    /// `multiAddress.*`.
+    /// Settings for servers with multiple addresses (`multiAddress.*`).
     pub multi_address: MultiAddress,
-    /// `observerMasterPort`: followers serve observers there.
+    /// `observerMasterPort`: the port on which a follower serves observers.
     pub observer_master_port: Option<u16>,
-    /// `cnxTimeout`.
+    /// `cnxTimeout`: the timeout for connecting to another server's election port.
     pub election_connect_timeout: Duration,
-    /// `quorumCnxnTimeoutMs`, or syncLimit ticks.
+    /// `quorumCnxnTimeoutMs`: the timeout for the initial message on an election connection. Defaults to `syncLimit`
+    /// ticks.
     pub election_handshake_timeout: Duration,
-    /// `electionPortBindRetry`; `None`: for ever.
+    /// `electionPortBindRetry`: the number of attempts to bind the election port. `None` means unlimited.
     pub election_bind_attempts: Option<u32>,
-    /// `leaderConnectDelayDuringRetryMs`.
+    /// `leaderConnectDelayDuringRetryMs`: the maximum delay between attempts to connect to the leader.
     pub leader_connect_delay: Duration,
-    /// What may change while the server runs, as it is at the start.
+    /// The startup values of the settings that can be reloaded at runtime.
     pub runtime: RuntimeSettings,
-    /// Traces of requests; `None`: there are none.
+    /// Request tracing settings. `None` if tracing is disabled.
     pub traces: Option<TraceSettings>,
-    /// The audit log; `None`: there is none.
+    /// Audit log settings. `None` if auditing is disabled.
     pub audit: Option<AuditSettings>,
-    /// `None` when `admin.enableServer=false`.
+    /// Admin port settings. `None` if `admin.enableServer=false`.
     pub admin: Option<AdminSettings>,
-    /// How metrics are spelled and where they are.
+    /// The metrics provider, which determines how metrics are named and where they are served.
     pub metrics: MetricsProvider,
-    /// Where the members were found.
+    /// The source from which the membership was loaded.
     pub members_from: MembersFrom,
-    /// The members that were found there, also where they make this a server alone.
+    /// The membership as loaded from the configuration files, kept even if the server then runs standalone.
     pub members_found: Membership,
-    /// The own line of a server that is in no list and joins; nobody else knows it.
+    /// This server's own line, if it joins without being in the membership. The line is not in any other server's
+    /// config.
     pub joining: Option<ServerSpec>,
-    /// The migration from another ensemble that this server takes part in.
+    /// The live migration from another ensemble, if one was in progress at startup.
     pub migration: Option<Migration>,
-    /// What a Java server would have as system properties, secrets hidden.
+    /// The system properties that an Apache server would have with this configuration, with secrets redacted.
     pub properties: BTreeMap<String, String>,
-    /// The text of the file, for `initial_configuration`.
+    /// The unredacted text of `zoo.cfg`, for the `initial_configuration` admin command.
     pub text: String,
-    /// `quorate.ensembleId`.
+    /// `quorate.ensembleId`. The server rejects a data directory that belongs to a different ensemble.
     pub ensemble_id: Option<String>,
-    /// The definitions beside the file, as they were at the start.
+    /// The JVM flags collected at startup from the environment and from scripts such as `java.env`.
     pub flags: Flags,
-    /// To be logged once.
+    /// Configuration warnings, to be logged once at startup.
     pub warnings: Vec<String>,
 }
 
-/// The text of the file has passwords in it.
+/// Prints only the path, because the text of `zoo.cfg` may contain passwords.
 impl std::fmt::Debug for Settings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Settings")
@@ -204,10 +209,10 @@ impl std::fmt::Debug for Settings {
 }
 
 impl Settings {
-    /// Reads and checks the file; `flags` are the definitions beside it.
+    /// Reads and validates `zoo.cfg` at `path`, merged with the `-D` properties in `flags`.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Fails on the first unreadable file or invalid setting.
     pub fn load(
         path: &Path,
         pod: Option<&PodIdentity>,
@@ -332,10 +337,10 @@ impl Settings {
     }
 }
 
-/// Reads a file of the configuration.
+/// Reads a configuration file and decodes it to text.
 ///
 /// # Errors
-/// It cannot be read.
+/// Fails if the file cannot be read.
 pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     let failed = |source| ConfigError::Io {
         path: path.to_owned(),
@@ -345,7 +350,8 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
     std::fs::read(path).map(|raw| text_of(&raw)).map_err(failed)
 }
 
-/// Apache's 50 makes clients that reconnect all at once wait for SYN retries.
+/// The default listen backlog. With Apache's default of 50, clients that reconnect all at once would have to wait for
+/// SYN retransmissions.
 const DEFAULT_BACKLOG: u32 = 1024;
 
 pub(super) fn ms(n: u64) -> Duration {
@@ -375,8 +381,8 @@ fn reconfig(
     migrates: bool,
 ) -> Result<ReconfigSettings, ConfigError> {
     let members = matches!(mode, Mode::Ensemble { .. });
-    // Where nothing is said, and in a migration, the first config keeps version 0, so that Apache servers without
-    // reconfigEnabled can be members and lead.
+    // The initial config keeps version 0 unless `reconfigEnabled=true` is set explicitly and no migration is in
+    // progress. This lets Apache servers without `reconfigEnabled` be members and become leader.
     Ok(ReconfigSettings {
         enabled: r.flag("reconfigEnabled", members)?,
         first_version: r.flag("reconfigEnabled", false)? && !migrates,
@@ -385,7 +391,7 @@ fn reconfig(
     })
 }
 
-/// A listener on `host`; no host, or the wildcard of a family, is all addresses.
+/// Builds a bind address. An empty host and the IPv4 and IPv6 wildcards all mean every local address.
 #[must_use]
 pub fn bind(host: &str, port: u16) -> BindAddress {
     match host {
@@ -397,8 +403,8 @@ pub fn bind(host: &str, port: u16) -> BindAddress {
     }
 }
 
-/// Whether clients may come without TLS. The member lines name the plain port also where nobody is to use
-/// it, so that who closes it need not change the members.
+/// Reads whether the plaintext client port is opened. Server lines list that port even when it is closed, so that
+/// closing it needs no reconfiguration.
 fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigError> {
     const KEY: &str = "quorate.plainClientPort";
     let open = r.flag(KEY, true)?;
@@ -409,7 +415,7 @@ fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigEr
     Ok(open)
 }
 
-/// A number of ticks that an ensemble cannot do without.
+/// Reads `initLimit` or `syncLimit`, in ticks. Both are required in ensemble mode.
 fn limit(r: &Reader, mode: &Mode, key: &'static str) -> Result<u64, ConfigError> {
     let ticks = r.count(key, 0, 0, "10")?;
     if matches!(mode, Mode::Ensemble { .. }) && ticks == 0 {
@@ -430,7 +436,7 @@ fn leader_connect_delay(r: &Reader) -> Result<Duration, ConfigError> {
     r.at_least(KEY, 100, 1, Instead::Lowest).map(ms)
 }
 
-/// Everything below 1 is none.
+/// Reads `observerMasterPort`. Values below 1 disable the port.
 fn observer_master_port(r: &Reader) -> Result<Option<u16>, ConfigError> {
     const KEY: &str = "observerMasterPort";
     let port = r.int(KEY, 0, i64::from(i32::MIN)..=65_535, "2191")?;
@@ -444,7 +450,8 @@ fn handshake_timeout(r: &Reader, tick_ms: u64, sync_limit: u64) -> Result<Durati
 }
 
 impl Settings {
-    /// The id that the data directory belongs to; `None` without an ensemble.
+    /// Returns the id of the server that owns the data directory (never a migration's temporary id), or `None` in
+    /// standalone mode.
     #[must_use]
     pub fn own_id(&self) -> Option<Sid> {
         match (&self.migration, &self.mode) {
@@ -454,7 +461,7 @@ impl Settings {
         }
     }
 
-    /// `clientPortListenBacklog` as it was given; -1 when it was not.
+    /// Formats `clientPortListenBacklog` for display. The default backlog is shown as `-1`, Apache's value for "unset".
     #[must_use]
     pub fn client_backlog_text(&self) -> String {
         if self.client_backlog == DEFAULT_BACKLOG {
@@ -466,7 +473,7 @@ impl Settings {
 }
 
 fn backlog(r: &Reader) -> Result<u32, ConfigError> {
-    // Java takes everything below 1 for its default.
+    // As in Java, a backlog below 1 selects the default.
     let value = r.count_or_off("clientPortListenBacklog", -1, "128")?;
     Ok(value.map_or(DEFAULT_BACKLOG, |n| u32::try_from(n).unwrap_or(u32::MAX)))
 }

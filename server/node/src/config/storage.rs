@@ -1,6 +1,7 @@
-//! How much is kept, on disk and in memory for learners.
+//! Settings for snapshot frequency, log preallocation, purging, and the history kept to synchronize learners.
 //!
-//! Source: `ZKDatabase`, `FilePadding`, `PurgeTxnLog` of Apache ZooKeeper 3.9, with their corrections.
+//! Mirrors `ZKDatabase`, `FilePadding` and `PurgeTxnLog` of Apache ZooKeeper 3.9, including their handling of
+//! out-of-range values.
 
 use zk_core::config::COMMITTED_LOG_LEN;
 
@@ -8,17 +9,17 @@ use super::error::ConfigError;
 use super::reader::{Instead, Reader};
 use super::settings::to_usize;
 
-/// Fewest snapshots that stay.
+/// The minimum number of snapshots that purging keeps.
 const RETAIN_MIN: i64 = 3;
 
-/// `snapSizeLimitInKb` in bytes; [`u64::MAX`] when off.
+/// Reads `snapSizeLimitInKb` and converts it to bytes. Returns [`u64::MAX`] if the limit is disabled.
 pub(super) fn snap_bytes(r: &Reader) -> Result<u64, ConfigError> {
     let kb = r.count_or_off("snapSizeLimitInKb", 4_194_304, "4194304")?;
     Ok(kb.map_or(u64::MAX, |n| n.saturating_mul(1024)))
 }
 
-/// `commitLogCount`: transactions in memory, to synchronize learners with; where it is not set, as many as there
-/// is room for.
+/// Reads `commitLogCount`, the number of transactions kept in memory to synchronize learners. If it is unset, only the
+/// memory budget limits the history.
 pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
     if r.text("commitLogCount").is_none() {
         return Ok(usize::MAX);
@@ -28,13 +29,14 @@ pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
     Ok(to_usize(len))
 }
 
-/// `preAllocSize` in bytes.
+/// Reads `preAllocSize` and converts it from KiB to bytes.
 pub(super) fn preallocate_bytes(r: &Reader) -> Result<u64, ConfigError> {
     let kb = r.corrected("preAllocSize", 65_536, 0..=i64::MAX, Instead::Lowest)?;
     Ok(kb.unsigned_abs().saturating_mul(1024))
 }
 
-/// `snapshotSizeFactor`; `None` when negative: the log on disk is not read for learners.
+/// Reads `snapshotSizeFactor`. Returns `None` for a negative value, which disables synchronizing learners from the
+/// on-disk log.
 pub(super) fn diff_factor(r: &Reader) -> Option<f64> {
     const KEY: &str = "snapshotSizeFactor";
     let default = zk_storage::DIFF_FACTOR;
@@ -53,7 +55,7 @@ pub(super) fn diff_factor(r: &Reader) -> Option<f64> {
     }
 }
 
-/// `autopurge.snapRetainCount`; `None` where nothing is removed.
+/// Reads `autopurge.snapRetainCount`. Returns `None` if `autopurge.purgeInterval` disables purging.
 pub(super) fn retention(r: &Reader) -> Result<Option<usize>, ConfigError> {
     let interval = r.count_or_off("autopurge.purgeInterval", 0, "1")?;
     let all = RETAIN_MIN..=i64::MAX;
@@ -68,7 +70,7 @@ mod tests {
     use super::*;
     use crate::config::Flags;
 
-    /// What is used for the line, and all warnings.
+    /// Applies `read` to a config that consists of `line`. Returns the result and all warnings.
     fn read<T>(line: &str, read: impl Fn(&Reader) -> T) -> (T, String) {
         let r = Reader::new(Path::new("zoo.cfg"), line, &Flags::default());
         (read(&r), r.judge_rest().unwrap().join("\n"))

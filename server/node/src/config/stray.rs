@@ -1,9 +1,9 @@
-//! What people leave in a value that does not belong to it, for messages.
+//! Detects common typos in configuration values, to give hints in errors and warnings.
 //!
-//! A properties file knows neither quotes nor comments behind a value: all of it counts. Nothing is cut off
-//! here, since Apache's servers take such values as they are, for example as the name of a directory.
+//! The properties format has no quoting and no trailing comments, so both become part of the value. Quorate does not
+//! strip them, because Apache uses such values verbatim, for example as a directory name.
 
-/// What is around the value by mistake, and what to do about it.
+/// Returns a hint if `value` is enclosed in quotes, or starts or ends with a typographic quote.
 pub(super) fn quotes(value: &str) -> Option<&'static str> {
     let is_straight = |c: char| matches!(c, '"' | '\'' | '`');
     let (first, last) = (value.chars().next()?, value.chars().next_back()?);
@@ -12,7 +12,7 @@ pub(super) fn quotes(value: &str) -> Option<&'static str> {
         .then_some("the quotes are read as part of the value; remove them")
 }
 
-/// What is around the value or in it by mistake, and what to do about it.
+/// Returns a hint if `value` has surrounding quotes, a trailing semicolon, a trailing comment or unusual white space.
 pub(super) fn stray(value: &str) -> Option<&'static str> {
     if let Some(quotes) = quotes(value) {
         return Some(quotes);
@@ -32,7 +32,7 @@ pub(super) fn stray(value: &str) -> Option<&'static str> {
     None
 }
 
-/// Quotes as word processors make them.
+/// Whether `c` is a typographic quote, as inserted by word processors.
 fn is_curved(c: char) -> bool {
     matches!(c, '\u{2018}'..='\u{201f}' | '\u{ab}' | '\u{bb}')
 }

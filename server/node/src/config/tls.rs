@@ -1,7 +1,7 @@
-//! TLS of the client port, between servers and of the admin port: who speaks it, with which keys, and what
-//! the other side must show.
+//! TLS settings for the client port, the server-to-server ports and the admin port: key and trust stores, and how the
+//! remote side is verified.
 //!
-//! Source: `X509Util`, `ClientX509Util`, `QuorumX509Util` of Apache ZooKeeper 3.9.
+//! Mirrors `X509Util`, `ClientX509Util` and `QuorumX509Util` of Apache ZooKeeper 3.9.
 
 mod offered;
 mod store;
@@ -21,41 +21,43 @@ pub use offered::{Offered, TlsVersion};
 pub(crate) use store::of_bouncy_castle;
 pub use store::{StoreFile, StoreKind, StorePassword};
 
-/// What a client must show (`ssl.clientAuth`).
+/// Whether TLS clients must present a certificate (`ssl.clientAuth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Nothing; it is not asked.
+    /// No client certificate is requested.
     None,
-    /// A good certificate or none.
+    /// A client certificate is optional, but must be valid if presented.
     Want,
-    /// A good certificate.
+    /// A valid client certificate is required.
     Need,
 }
 
-/// Whether the name that was dialed must be in the certificate of who answers.
+/// Whether another server's certificate must match the host name that was dialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerNames {
-    /// It must.
+    /// The dialed host name is always verified.
     Checked,
-    /// It must, and no setting says so: see `net/tls/peers.rs` for the exception.
+    /// The dialed host name is verified because that is the default. X.509 v1 certificates are exempt if this server's
+    /// own certificate is v1 and would fail the check (see `net/tls/peers.rs`).
     CheckedByDefault,
-    /// An authority's signature is enough.
+    /// Any certificate signed by a trusted CA is accepted, regardless of host name.
     Unchecked,
 }
 
-/// Whether the host that somebody connects from must be in the certificate that he shows.
+/// Whether a client certificate must match the host that the connection comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientHosts {
-    /// Whoever has the certificate may come from anywhere.
+    /// The client certificate is accepted from any source address.
     Unchecked,
-    /// Its address must be.
+    /// The client certificate must list the source IP address.
     ByAddress,
-    /// Its address or a name of that.
+    /// The client certificate must list the source IP address, or a host name that DNS associates with that address.
     ByName,
 }
 
 impl ClientHosts {
-    /// Reads it by the beginning of its keys; `by_default` is what Apache does in this family.
+    /// Reads the client host verification keys under `prefix` (`ssl` or `ssl.quorum`). `by_default` is Apache's default
+    /// for that prefix.
     fn read(r: &Reader, family: &str, by_default: bool) -> Result<Self, ConfigError> {
         let flag = |tail: &str, default| r.flag(&format!("{family}.{tail}"), default);
         let names = flag("hostnameVerification", true)?;
@@ -68,49 +70,53 @@ impl ClientHosts {
     }
 }
 
-/// TLS between servers.
+/// TLS settings for connections between servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerTlsSettings {
-    /// `sslQuorum`: dial with TLS.
+    /// `sslQuorum`: whether outbound connections to other servers use TLS.
     pub dials: bool,
-    /// `portUnification`, or no `sslQuorum`: plain connections are taken too.
+    /// Whether inbound plaintext connections are also accepted, which is the case with `portUnification`.
     pub takes_plain: bool,
-    /// `ssl.quorum.hostnameVerification`.
+    /// `ssl.quorum.hostnameVerification`: whether a dialed server's certificate must match its host name.
     pub server_names: ServerNames,
-    /// `ssl.quorum.*`.
+    /// The key store, trust store and handshake options from `ssl.quorum.*`.
     pub keys: TlsSettings,
 }
 
-/// The listeners and keys.
+/// The TLS settings of one kind of port: client, server-to-server or admin. The field docs give the keys for the client
+/// port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// `secureClientPort`, `secureClientPortAddress`; `None`: no such listener.
+    /// The bind address of the TLS-only client port (`secureClientPort`, `secureClientPortAddress`), if configured.
     pub secure_client: Option<BindAddress>,
-    /// `client.portUnification`: `clientPort` takes TLS and plain.
+    /// `client.portUnification`: whether `clientPort` accepts both TLS and plaintext.
     pub port_unification: bool,
-    /// `ssl.keyStore.*`: certificate chain and key of the server.
+    /// `ssl.keyStore.*`: the server's certificate chain and private key.
     pub key_store: StoreFile,
-    /// `ssl.trustStore.*`: authorities that sign clients; `None`: no client can show anything.
+    /// `ssl.trustStore.*`: the CAs trusted to sign client certificates. If `None`, clients cannot authenticate with a
+    /// certificate.
     pub trust_store: Option<StoreFile>,
-    /// `ssl.clientAuth`.
+    /// `ssl.clientAuth`: whether clients must present a certificate.
     pub client_auth: ClientAuth,
-    /// `ssl.clientHostnameVerification`, `ssl.allowReverseDnsLookup`.
+    /// The check of a client certificate against the source host (`ssl.clientHostnameVerification`,
+    /// `ssl.allowReverseDnsLookup`).
     pub client_hosts: ClientHosts,
-    /// The setting that asks clients for a certificate, for the log.
+    /// The setting that requires client certificates, such as `ssl.clientAuth=need`, for use in log messages.
     pub asked_by: &'static str,
-    /// Versions and cipher suites.
+    /// The enabled TLS versions and cipher suites.
     pub offered: Offered,
-    /// `client.certReload`, on unless it says otherwise: the files are watched.
+    /// `client.certReload` (default true): whether certificate files are reloaded when they change.
     pub reload: bool,
-    /// `ssl.handshakeDetectionTimeoutMillis`.
+    /// `handshakeDetectionTimeoutMillis`: the time to wait for the first byte, which distinguishes TLS from plaintext.
+    /// Only the server-to-server ports apply this timeout.
     pub detection_timeout: Duration,
-    /// Whether this server also dials with these keys.
+    /// Whether these TLS settings are also used for outbound connections.
     pub dials: bool,
-    /// The file with the revocation lists; `None` without `ssl.crl`.
+    /// The file that holds the certificate revocation lists. `None` if revocation checking is disabled.
     pub revocations: Option<PathBuf>,
 }
 
-/// Reads all of it; `None` when no port speaks TLS.
+/// Reads the TLS settings for clients. Returns `None` if no client port accepts TLS.
 pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
     let port = r.port("secureClientPort")?;
     let host = address(r, "secureClientPortAddress");
@@ -158,7 +164,7 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
     }))
 }
 
-/// Reads what servers speak among themselves; `None`: nothing but plain.
+/// Reads the TLS settings for connections between servers. Returns `None` if they use only plaintext.
 pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
     let dials = r.flag("sslQuorum", false)?;
     let unification = r.flag("portUnification", false)?;
@@ -212,7 +218,8 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
     }))
 }
 
-/// Reads the keys of the admin port, which are those for other servers; `None`: it speaks no HTTPS.
+/// Reads the TLS settings of the admin port, which reuses the `ssl.quorum.*` stores. Returns `None` if HTTPS is
+/// disabled.
 pub(super) fn read_admin(
     r: &Reader,
     https: AdminHttps,
@@ -269,7 +276,8 @@ pub(super) fn read_admin(
     }))
 }
 
-/// The file with the revocation lists: `crl.location`, or else a trust store in PEM.
+/// Returns the file with the certificate revocation lists: `crl.location`, or else the trust store if it is a PEM file.
+/// Returns `None` if revocation checking is disabled.
 fn revocations(
     r: &Reader,
     family: &str,

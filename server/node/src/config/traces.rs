@@ -1,4 +1,4 @@
-//! Traces of requests.
+//! Settings for exporting request traces (`quorate.traces.*`).
 
 use quorate_telemetry::traces::{BadEndpoint, BadRatio, Collector, Endpoint, Ratio};
 
@@ -9,16 +9,16 @@ const ENDPOINT: &str = "quorate.traces.endpoint";
 const AUTHORITY: &str = "quorate.traces.caFile";
 const RATIO: &str = "quorate.traces.ratio";
 
-/// Which traces go where.
+/// The trace collector and the sampling ratio.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceSettings {
-    /// `quorate.traces.endpoint`, `quorate.traces.caFile`: who takes them.
+    /// The collector that receives the traces (`quorate.traces.endpoint`, `quorate.traces.caFile`).
     pub collector: Collector,
-    /// `quorate.traces.ratio`: the part of the requests that is traced.
+    /// `quorate.traces.ratio`: the fraction of requests that are traced.
     pub ratio: Ratio,
 }
 
-/// `None` without a collector.
+/// Reads the tracing settings. Returns `None` if `quorate.traces.endpoint` is not set.
 pub(super) fn read(r: &Reader) -> Result<Option<TraceSettings>, ConfigError> {
     let ratio = r.text(RATIO).map(str::parse).transpose();
     let ratio: Option<Ratio> = ratio.map_err(|e: BadRatio| r.bad(RATIO, e.to_string()))?;

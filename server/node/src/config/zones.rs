@@ -1,4 +1,5 @@
-//! Where the members are, as somebody wrote it down: the page of the admin port shows it.
+//! The configured availability zone of each server. Zones are informational and appear in the admin web UI and in
+//! telemetry.
 
 use std::collections::BTreeMap;
 
@@ -7,26 +8,26 @@ use zk_wire::Sid;
 use super::error::ConfigError;
 use super::reader::Reader;
 
-/// Longest name, characters: what Kubernetes allows in a label.
+/// Maximum length of a zone name, equal to the limit for a Kubernetes label value.
 const NAME_LEN_MAX: usize = 63;
 
 const OWN: &str = "quorate.zone";
 const OF_ONE: &str = "quorate.zone.";
 
-/// Names of zones.
+/// The availability zones of this server and of the other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Zones {
-    /// `quorate.zone`.
+    /// This server's zone (`quorate.zone`).
     own: Option<String>,
-    /// `quorate.zone.N`.
+    /// Zones by server id (`quorate.zone.N`).
     by_id: BTreeMap<Sid, String>,
 }
 
 impl Zones {
-    /// Reads the keys.
+    /// Reads `quorate.zone` and `quorate.zone.N`.
     ///
     /// # Errors
-    /// A name that is none, or an id that is none.
+    /// Fails if a zone name or server id is invalid.
     pub(super) fn read(r: &Reader) -> Result<Self, ConfigError> {
         let own = r.text(OWN).map(|name| checked(r, OWN, name)).transpose()?;
         let mut by_id = BTreeMap::new();
@@ -44,7 +45,8 @@ impl Zones {
         Ok(Self { own, by_id })
     }
 
-    /// The zone of server `sid`, as server `own` knows it.
+    /// Returns the zone of server `sid`. `own` is this server's id, for which `quorate.zone` overrides
+    /// `quorate.zone.N`.
     #[must_use]
     pub fn of(&self, sid: Sid, own: Sid) -> Option<&str> {
         let here = self.own.as_ref().filter(|_| sid == own);

@@ -1,4 +1,4 @@
-//! The variables of Bitnami's image.
+//! Translates the environment variables of the `bitnami/zookeeper` image into configuration files.
 
 use super::ContainerError;
 use super::setup::{Mapping, Setup};
@@ -8,7 +8,7 @@ const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
 const DATA_DIR: &str = "/bitnami/zookeeper/data";
 const JAAS_FILE: &str = "zoo_jaas.conf";
 
-/// What separates the items of a list, beside white space.
+/// Characters that separate list items, in addition to white space.
 const SEPARATORS: &str = ",;";
 
 const SETTINGS: [Mapping; 14] = [
@@ -36,7 +36,7 @@ const SETTINGS: [Mapping; 14] = [
     ("ZOO_PEER_TYPE", "peerType", ""),
 ];
 
-/// The same for variables with `yes` or `no`.
+/// The yes/no variables, as (variable, `zoo.cfg` key, default).
 const SWITCHES: [(&str, &str, Option<bool>); 4] = [
     ("ZOO_RECONFIG_ENABLED", "reconfigEnabled", Some(false)),
     (
@@ -48,7 +48,7 @@ const SWITCHES: [(&str, &str, Option<bool>); 4] = [
     ("ZOO_FIPS_MODE", "fips-mode", None),
 ];
 
-/// Variables after `ZOO_TLS_CLIENT_` and `ZOO_TLS_QUORUM_`, and their keys.
+/// Maps variable suffixes after `ZOO_TLS_CLIENT_` or `ZOO_TLS_QUORUM_` to key suffixes after `ssl.` or `ssl.quorum.`.
 const STORES: [(&str, &str); 6] = [
     ("KEYSTORE_FILE", "keyStore.location"),
     ("KEYSTORE_PASSWORD", "keyStore.password"),
@@ -97,12 +97,13 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
         let script = format!("export JVMFLAGS=\"${{JVMFLAGS:-}} {flag}\"\n");
         setup.beside = vec![(JAAS_FILE, jaas), ("java.env", script)];
     }
-    // For the health check.
+    // Mark the variable as used: the health check script reads it.
     variables.take("ZOO_HC_TIMEOUT")?;
     Ok(setup)
 }
 
-/// Each item is `HOST:PORT:PORT`, optionally with a role and `::ID`. A single one means a standalone server.
+/// Translates `ZOO_SERVERS` into `server.N` lines. Each item is `HOST:PORT:PORT`, optionally followed by a role and
+/// `::ID`. A single item means a standalone server.
 fn servers(setup: &mut Setup, variables: &mut Variables, port: &str) {
     let servers = variables.list("ZOO_SERVERS", SEPARATORS);
     if servers.len() < 2 {
@@ -167,7 +168,7 @@ fn tls(setup: &mut Setup, variables: &mut Variables) -> Result<(), ContainerErro
     Ok(())
 }
 
-/// The JAAS sections for clients.
+/// Enables SASL for clients if `ZOO_ENABLE_AUTH` is set, and returns the `Client` and `Server` JAAS sections.
 fn client_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String, ContainerError> {
     let users = users(variables, "ZOO_SERVER")?;
     let login = login(variables, "ZOO_CLIENT")?;
@@ -185,7 +186,8 @@ fn client_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String,
     Ok(section("Client", "", &login) + &section("Server", "user_", &users))
 }
 
-/// The JAAS sections for the other servers.
+/// Enables SASL between servers if `ZOO_ENABLE_QUORUM_AUTH` is set, and returns the `QuorumLearner` and `QuorumServer`
+/// JAAS sections.
 fn server_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String, ContainerError> {
     const ENABLE: &str = "ZOO_ENABLE_QUORUM_AUTH";
     let users = users(variables, "ZOO_QUORUM_SERVER")?;
@@ -205,7 +207,7 @@ fn server_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String,
 
 type Options = Vec<(String, String)>;
 
-/// The pairs of `PREFIX_USERS` and `PREFIX_PASSWORDS`.
+/// Pairs each user in `<prefix>_USERS` with the password at the same position in `<prefix>_PASSWORDS`.
 fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerError> {
     let name = format!("{prefix}_USERS");
     let users = variables.list(&name, SEPARATORS);
@@ -216,7 +218,7 @@ fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerEr
             format!("give each user one password in {prefix}_PASSWORDS"),
         ));
     }
-    // The names are part of the syntax of JAAS files and ACLs.
+    // Restrict the characters, because user names are inserted unescaped into the JAAS file and the root ACL.
     let is_plain = |c: char| c.is_alphanumeric() || "._-$@".contains(c);
     if !users.iter().all(|user| user.chars().all(is_plain)) {
         return Err(bad(
@@ -227,7 +229,7 @@ fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerEr
     Ok(users.into_iter().zip(passwords).collect())
 }
 
-/// The options for `PREFIX_USER` and `PREFIX_PASSWORD`.
+/// Builds the JAAS options `username` and `password` from `<prefix>_USER` and `<prefix>_PASSWORD`.
 fn login(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerError> {
     let user = variables.take_or(&format!("{prefix}_USER"), "")?;
     let password = variables.take_or(&format!("{prefix}_PASSWORD"), "")?;

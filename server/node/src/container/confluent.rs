@@ -1,4 +1,4 @@
-//! The variables of Confluent's `cp-zookeeper` image.
+//! Translates the environment variables of Confluent's `cp-zookeeper` image into configuration files.
 
 use super::ContainerError;
 use super::setup::Setup;
@@ -7,7 +7,7 @@ use super::variables::{Variables, bad};
 const DATA_DIR: &str = "/var/lib/zookeeper/data";
 const SERVER_ID: &str = "ZOOKEEPER_SERVER_ID";
 
-/// Variables after `ZOOKEEPER_`, and their keys.
+/// Maps variable names, without the `ZOOKEEPER_` prefix, to configuration keys.
 const SETTINGS: [(&str, &str); 38] = [
     ("CLIENT_PORT", "clientPort"),
     ("CLIENT_PORT_ADDRESS", "clientPortAddress"),
@@ -52,7 +52,8 @@ const SETTINGS: [(&str, &str); 38] = [
     ("ADMIN_COMMAND_URL", "admin.commandURL"),
 ];
 
-/// Variables after `ZOOKEEPER_SSL_` and `ZOOKEEPER_SSL_QUORUM_`, and their keys. The image spells OCSP as `OCPS`.
+/// Maps variable suffixes after `ZOOKEEPER_SSL_` or `ZOOKEEPER_SSL_QUORUM_` to key suffixes after `ssl.` or
+/// `ssl.quorum.`. Confluent's image misspells OCSP as `OCPS`.
 const TLS_SETTINGS: [(&str, &str); 14] = [
     ("CLIENT_AUTH", "clientAuth"),
     ("KEYSTORE_LOCATION", "keyStore.location"),

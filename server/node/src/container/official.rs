@@ -1,4 +1,4 @@
-//! The variables of the official `zookeeper` image.
+//! Translates the environment variables of the official `zookeeper` image into configuration files.
 
 use std::path::PathBuf;
 
@@ -48,7 +48,7 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
             None => setup.lines.push(line),
         }
     }
-    // The image sets it itself. The log goes to standard error.
+    // Ignore `ZOO_LOG_DIR` without a warning: the image itself sets it, and Quorate logs to standard error.
     variables.take("ZOO_LOG_DIR")?;
     Ok(setup)
 }

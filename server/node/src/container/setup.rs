@@ -1,4 +1,4 @@
-//! The files that a container needs before its server starts.
+//! Collects and writes the files that a container needs before its server starts.
 
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -9,34 +9,36 @@ use tracing::info;
 use super::ContainerError;
 use super::variables::{Variables, bad};
 
-/// In the data directory: an ACL that the start script has yet to set on the root.
+/// The file in the data directory that holds an ACL which the start script still has to set on the root znode.
 const ROOT_ACL: &str = "quorate.root-acl";
 
-/// A variable, its key in `zoo.cfg`, and its default. An empty default writes no line.
+/// An environment variable, its key in `zoo.cfg`, and its default. If the variable is unset and the default is empty,
+/// no line is written.
 pub(super) type Mapping = (&'static str, &'static str, &'static str);
 
-/// The result of a translation. It has passwords, so it is not `Debug`.
+/// The files to write, as translated from an image's environment variables. Not `Debug`, because it contains passwords.
 #[derive(Default)]
 pub(super) struct Setup {
     /// Path of the configuration file.
     pub(super) config: PathBuf,
-    /// Its lines.
+    /// The lines of the configuration file.
     pub(super) lines: Vec<String>,
-    /// Whether an existing file is replaced. Otherwise it wins over the variables.
+    /// Whether to overwrite an existing configuration file. If false, an existing file takes precedence over the
+    /// environment variables.
     pub(super) replaces_config: bool,
-    /// Further files that are written with it, by name.
+    /// Additional files for the configuration directory, as (file name, contents).
     pub(super) beside: Vec<(&'static str, String)>,
     pub(super) data_dir: PathBuf,
-    /// The content of a missing `myid`.
+    /// The server id to write to `myid` if that file does not exist.
     pub(super) server_id: Option<String>,
-    /// The variable that an existing `myid` must agree with.
+    /// The name of the variable that supplied `server_id`, if an existing `myid` must match that id.
     pub(super) binding_id: Option<&'static str>,
-    /// The ACL for the root of a new ensemble.
+    /// The ACL to set on the root znode of a new ensemble.
     pub(super) root_acl: Option<String>,
 }
 
 impl Setup {
-    /// Sets a key, in place of an earlier value.
+    /// Sets a configuration key, replacing any earlier value.
     pub(super) fn set(&mut self, key: &str, value: impl std::fmt::Display) {
         let start = format!("{key}=");
         self.lines.retain(|line| !line.starts_with(&start));
@@ -57,7 +59,7 @@ impl Setup {
         Ok(())
     }
 
-    /// Writes the files below `root`.
+    /// Writes `myid` and the configuration files, with all paths resolved under `root`.
     pub(super) fn write(&self, root: &Path) -> Result<(), ContainerError> {
         let below = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
         let (config, data_dir) = (below(&self.config), below(&self.data_dir));
@@ -70,7 +72,7 @@ impl Setup {
         for (name, text) in &self.beside {
             replace(&config.with_file_name(name), text)?;
         }
-        // Last, because a restart keeps an existing file.
+        // Write the main configuration file last: once it exists, a restart may skip writing the other files.
         replace(&config, &(self.lines.join("\n") + "\n"))
     }
 
@@ -99,7 +101,7 @@ impl Setup {
     }
 }
 
-/// Replaces a file atomically, and creates its directory. Only the user and the group can read it.
+/// Replaces a file atomically, creating its directory if needed. Only the owner and group can access the file.
 fn replace(path: &Path, text: &str) -> Result<(), ContainerError> {
     let write = || {
         let directory = path.parent().unwrap_or(path);

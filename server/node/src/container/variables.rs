@@ -1,4 +1,4 @@
-//! Environment variables, with a record of which ones were used.
+//! Reads environment variables and tracks which of them were used.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -6,15 +6,16 @@ use std::io::Read;
 use super::ContainerError;
 use crate::text_file::text_of;
 
-/// Parts of the names of variables that ask for a protection.
+/// Substrings that mark a variable name as security-related. An unsupported variable with such a name prevents startup
+/// unless it is set to false.
 const PROTECTIONS: [&str; 9] = [
     "ACL", "AUTH", "JAAS", "KERBEROS", "PASSWORD", "SASL", "SECUR", "SSL", "TLS",
 ];
 
-/// Longest file that stands for a variable.
+/// Maximum size in bytes of a file that supplies a variable's value (`NAME_FILE`).
 const FILE_LEN_MAX: u64 = 64 * 1024;
 
-/// The variables that nothing has taken yet. An empty one counts as unset.
+/// The environment variables that have not been consumed yet. Empty variables count as unset.
 pub(super) struct Variables(BTreeMap<String, String>);
 
 pub(super) fn bad(name: &str, why: impl Into<String>) -> ContainerError {
@@ -24,7 +25,8 @@ pub(super) fn bad(name: &str, why: impl Into<String>) -> ContainerError {
     }
 }
 
-/// Kubernetes adds such variables for each Service, and one called `zookeeper` shares our prefix.
+/// Whether Kubernetes injected this variable for a Service. A Service named `zookeeper` produces `ZOOKEEPER_*`
+/// variables that would be mistaken for settings.
 fn is_service_link(name: &str, value: &str) -> bool {
     let parts = [
         "_SERVICE_HOST",
@@ -57,7 +59,8 @@ impl Variables {
         Self(all.into_iter().filter(counts).collect())
     }
 
-    /// Replaces each `NAME_FILE` that `is_reference` accepts by `NAME`, with the content of that file.
+    /// Replaces each variable `NAME_FILE` that `is_reference` accepts with a variable `NAME` that holds the contents of
+    /// the referenced file.
     pub(super) fn read_files(
         &mut self,
         is_reference: impl Fn(&str) -> bool,
@@ -82,10 +85,11 @@ impl Variables {
         Ok(())
     }
 
-    /// Takes a variable whose value must fit on one line of a file.
+    /// Consumes a variable and returns its trimmed value. Fails if the value does not fit on one line of a properties
+    /// file.
     pub(super) fn take(&mut self, name: &str) -> Result<Option<String>, ContainerError> {
         let value = self.0.remove(name).map(|value| value.trim().to_owned());
-        // A backslash at the end would continue the line.
+        // In a properties file, a trailing backslash would join the value with the next line.
         let is_bad = |value: &String| value.contains(['\n', '\r']) || value.ends_with('\\');
         if value.as_ref().is_some_and(is_bad) {
             let why = "the value has a line break or ends in a backslash; remove that";
@@ -98,13 +102,13 @@ impl Variables {
         Ok(self.take(name)?.unwrap_or_else(|| default.to_owned()))
     }
 
-    /// Takes a switch. A misspelled one must not turn a protection off.
+    /// Consumes a yes/no variable. Fails on an unrecognized value, so that a typo cannot disable a security feature.
     pub(super) fn switch(&mut self, name: &str) -> Result<Option<bool>, ContainerError> {
         let parse = |value: String| boolean(&value).ok_or_else(|| bad(name, "write yes or no"));
         self.take(name)?.map(parse).transpose()
     }
 
-    /// Takes a list, whose items are separated by white space or one of these characters.
+    /// Consumes a variable and splits its value at white space and at any character in `separators`.
     pub(super) fn list(&mut self, name: &str, separators: &str) -> Vec<String> {
         let value = self.0.remove(name).unwrap_or_default();
         let items = value.split(|c: char| c.is_whitespace() || separators.contains(c));
@@ -117,10 +121,10 @@ impl Variables {
         names.cloned().collect()
     }
 
-    /// The names of the remaining variables with this prefix.
+    /// Returns the names of the unconsumed variables that start with `prefix`.
     ///
     /// # Errors
-    /// One of them asks for a protection.
+    /// Fails if an unconsumed variable has a security-related name and is not set to false.
     pub(super) fn unused(&self, prefix: &str) -> Result<Vec<String>, ContainerError> {
         let names = self.names(prefix);
         let protects = |name: &&String| {

@@ -1,8 +1,8 @@
-//! The tables of keys, by what becomes of them.
+//! The tables of configuration keys, grouped by level of support.
 
 use super::Scope::{self, Bare, Both, Field, Prefixed};
 
-/// Keys that are obeyed.
+/// Keys that Quorate implements.
 pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("dataDir", Field),
     ("dataLogDir", Field),
@@ -33,7 +33,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("znode.container.checkIntervalMs", Bare),
     ("znode.container.maxPerMinute", Bare),
     ("znode.container.maxNeverUsedIntervalMs", Bare),
-    // The ensemble.
+    // Ensemble membership and leader election.
     ("initLimit", Field),
     ("syncLimit", Field),
     ("server.N", Field),
@@ -53,7 +53,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("quorumCnxnTimeoutMs", Prefixed),
     ("electionPortBindRetry", Prefixed),
     ("leaderConnectDelayDuringRetryMs", Prefixed),
-    // Storage.
+    // Transaction log and snapshots.
     ("preAllocSize", Prefixed),
     ("snapCount", Prefixed),
     ("commitLogCount", Prefixed),
@@ -62,7 +62,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("datadir.autocreate", Prefixed),
     ("db.autocreate", Prefixed),
     ("snapshot.trust.empty", Prefixed),
-    // Connections.
+    // Client connections and throttling.
     ("nio.sessionlessCnxnTimeout", Prefixed),
     ("clientTcpKeepAlive", Prefixed),
     ("request_throttle_max_requests", Prefixed),
@@ -84,7 +84,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("connection_throttle_local_session_weight", Prefixed),
     ("connection_throttle_renew_session_weight", Prefixed),
     ("netty.server.outstandingHandshake.limit", Prefixed),
-    // Monitoring.
+    // Admin port, audit log and metrics.
     ("4lw.commands.whitelist", Prefixed),
     ("audit.enable", Prefixed),
     ("admin.enableServer", Prefixed),
@@ -101,7 +101,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("metricsProvider.className", Field),
     ("metricsProvider.httpHost", Field),
     ("metricsProvider.httpPort", Field),
-    // TLS of clients.
+    // TLS for clients.
     ("client.portUnification", Prefixed),
     ("client.certReload", Prefixed),
     ("ssl.keyStore.location", Prefixed),
@@ -154,7 +154,7 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("ssl.quorum.clientHostnameVerification", Prefixed),
     ("ssl.quorum.allowReverseDnsLookup", Prefixed),
     ("ssl.quorum.handshakeDetectionTimeoutMillis", Prefixed),
-    // Authentication.
+    // Client authentication.
     ("authProvider.N", Prefixed),
     ("DigestAuthenticationProvider.enabled", Prefixed),
     ("DigestAuthenticationProvider.superDigest", Prefixed),
@@ -170,13 +170,13 @@ pub(super) const OBEYED: &[(&str, Scope)] = &[
     ("sasl.serverconfig", Prefixed),
     ("SASLAuthenticationProvider.superPassword", Prefixed),
     ("java.security.auth.login.config", Bare),
-    // Kerberos.
+    // Kerberos principals and name mapping.
     ("java.security.krb5.conf", Bare),
     ("kerberos.removeHostFromPrincipal", Prefixed),
     ("kerberos.removeRealmFromPrincipal", Prefixed),
     ("security.auth_to_local", Prefixed),
     ("quorum.auth.kerberos.servicePrincipal", Field),
-    // Our own.
+    // Keys specific to Quorate.
     ("quorate.admin.trustLoopback", Prefixed),
     ("quorate.ensembleId", Prefixed),
     ("quorate.members.file", Prefixed),
@@ -218,7 +218,7 @@ const ELECTION: &str = "the interval between election messages is fixed";
 const KERBEROS: &str = "it only concerns Kerberos in Java";
 const JAVA: &str = "it only concerns the Java virtual machine";
 
-/// Keys that tune what only the Java server has.
+/// Keys that tune features that only the Java server has, each with an explanation.
 pub(super) const NO_MEANING: &[(&str, Scope, &str)] = &[
     (
         "admin.httpVersion",
@@ -420,7 +420,7 @@ pub(super) const NO_MEANING: &[(&str, Scope, &str)] = &[
 
 const SYNC_ENABLED: &str = "observers always write log and snapshots";
 
-/// Keys that mean something that is not there yet; the value that asks for nothing.
+/// Keys that are not implemented yet, as (name, scope, value that matches Quorate's behavior, explanation).
 pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
     (
         "closeSessionTxn.enabled",
@@ -507,13 +507,14 @@ pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
 
 const REVOCATION: &str = "OCSP responders are not asked, but ssl.crl checks revocation lists";
 
-/// Keys that ask for a protection, or for a quorum, that is not there: refused when they are on.
+/// Keys that enable a security feature that Quorate lacks. Enabling such a key is a configuration error.
 pub(super) const GUARDED: &[(&str, Scope, &str)] = &[
     ("ssl.ocsp", Prefixed, REVOCATION),
     ("ssl.quorum.ocsp", Prefixed, REVOCATION),
 ];
 
-/// Headings of Apache's guide that are no keys, and the keys below them. Its servers pass over the headings.
+/// Headings in Apache's administrator's guide that look like keys, each with the real key. Apache servers also ignore a
+/// heading that is used as a key.
 pub(super) const HEADINGS: &[(&str, &str)] = &[
     (
         "advancedFlowControlEnabled",

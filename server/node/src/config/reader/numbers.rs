@@ -1,10 +1,10 @@
-//! Numbers and booleans, read as Apache reads them.
+//! Parses numbers and booleans with the same leniency as Apache ZooKeeper.
 //!
-//! `QuorumPeerConfig` takes the keys that it has a field for with `Integer.parseInt` and refuses what is none. All
-//! others are system properties: `Integer.getInteger` passes over what it cannot read, `Boolean.getBoolean` takes
-//! everything but `true` for `false`, and some numbers are corrected where they are used. A configuration with
-//! such values works, so it works here with the same ones, and a warning says which. Keys of our own have to be
-//! right, and so has what switches a protection on.
+//! `QuorumPeerConfig` parses its own fields with `Integer.parseInt` and rejects invalid values. All other keys are
+//! system properties: `Integer.getInteger` ignores unparsable values, `Boolean.getBoolean` treats everything except
+//! `true` as `false`, and some numbers are clamped where they are used. Such a configuration works with Apache, so
+//! Quorate uses the same effective values and logs a warning. Quorate's own keys and security switches are parsed
+//! strictly.
 
 use std::ops::RangeInclusive;
 
@@ -12,10 +12,11 @@ use super::{Reader, scope};
 use crate::config::error::ConfigError;
 use crate::config::keys::Scope;
 
-/// What the names of this server's own keys begin with.
+/// The prefix of Quorate-specific keys.
 const OWN: &str = "quorate.";
 
-/// Beginnings of the names of properties that protect something when they are `true`.
+/// Prefixes of boolean properties that enable a security feature. An invalid value is an error instead of meaning
+/// `false`.
 const PROTECTING: [&str; 7] = [
     "admin.forceHttps",
     "admin.needClientAuth",
@@ -26,17 +27,17 @@ const PROTECTING: [&str; 7] = [
     "ssl.",
 ];
 
-/// What takes the place of a number below the range.
+/// The replacement for a number that is below its allowed range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::config) enum Instead {
-    /// The lowest that there is.
+    /// Use the minimum of the allowed range.
     Lowest,
-    /// What holds when nothing is said.
+    /// Use the key's default value.
     Default,
 }
 
 impl Reader {
-    /// A whole number in `range`; others are refused.
+    /// Reads an integer, and fails if it is outside `range`.
     pub(in crate::config) fn int(
         &self,
         key: &str,
@@ -46,7 +47,7 @@ impl Reader {
     ) -> Result<i64, ConfigError> {
         let value = self.number(key, default, example)?;
         let (low, high) = match scope(key) {
-            // `Integer.parseInt` takes no others.
+            // Apache parses these keys with `Integer.parseInt`, so they must fit in an `i32`.
             Scope::Field => (
                 i64::from(i32::MIN).max(*range.start()),
                 i64::from(i32::MAX).min(*range.end()),
@@ -64,8 +65,8 @@ impl Reader {
         Err(self.bad(key, why))
     }
 
-    /// A whole number in `range`; others are corrected as Apache does it. What is above the range does not fit
-    /// the type that Java reads, which then takes the default.
+    /// Reads an integer, and replaces an out-of-range value as Apache does, with a warning. A value below `range` is
+    /// replaced according to `fallback`. A value above `range` overflows the Java type and yields the default.
     pub(in crate::config) fn corrected(
         &self,
         key: &str,
@@ -88,7 +89,7 @@ impl Reader {
         Ok(used)
     }
 
-    /// The same for a number that is not negative and of 32 bits.
+    /// Like `int_or_fallback`, for the range from `low` to `i32::MAX`.
     pub(in crate::config) fn at_least(
         &self,
         key: &str,
@@ -102,7 +103,7 @@ impl Reader {
         Ok(value.unsigned_abs())
     }
 
-    /// A whole number that is not negative.
+    /// Reads a non-negative integer, and fails if it is below `min`.
     pub(in crate::config) fn count(
         &self,
         key: &str,
@@ -115,7 +116,7 @@ impl Reader {
         Ok(value.unsigned_abs())
     }
 
-    /// A whole number of which 0 and everything below means `None`.
+    /// Reads an integer. Zero and negative values yield `None`, meaning disabled.
     pub(in crate::config) fn count_or_off(
         &self,
         key: &str,
@@ -126,7 +127,7 @@ impl Reader {
         Ok(u64::try_from(value).ok().filter(|n| *n != 0))
     }
 
-    /// A number from 0 to 1; what is beyond is the nearer one of them.
+    /// Reads a fraction. A value outside the range 0 to 1 is clamped with a warning.
     pub(in crate::config) fn ratio(&self, key: &str, default: f64) -> Result<f64, ConfigError> {
         let Some(text) = self.text(key) else {
             return Ok(default);
@@ -147,13 +148,14 @@ impl Reader {
         Ok(used)
     }
 
-    /// A TCP port, 0 excluded.
+    /// Reads a TCP port. Returns `None` if the key is unset or 0.
     pub(in crate::config) fn port(&self, key: &str) -> Result<Option<u16>, ConfigError> {
         let value = self.int(key, 0, 0..=65535, "2181")?;
         Ok(u16::try_from(value).ok().filter(|p| *p != 0))
     }
 
-    /// `true` or `false` in any case.
+    /// Reads a case-insensitive boolean. An invalid value is an error, except in Apache's non-security system
+    /// properties, where it means `false` as in Java.
     pub(in crate::config) fn flag(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
         let Some(text) = self.said(key, "true or false") else {
             return Ok(default);
@@ -171,12 +173,13 @@ impl Reader {
         Ok(false)
     }
 
-    /// The number that is written; the default where Java's properties pass over what is none.
+    /// Parses an integer. An unparsable value is an error, except in Apache's system properties, where it yields the
+    /// default as in Java.
     fn number(&self, key: &str, default: i64, example: &str) -> Result<i64, ConfigError> {
         let Some(text) = self.said(key, &format!("for example {key}={example}")) else {
             return Ok(default);
         };
-        // `Integer.getInteger` takes this form too.
+        // Java's `Integer.getInteger` also accepts hexadecimal with a `0x` prefix.
         let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
         let hexadecimal = digits.filter(|_| scope(key) != Scope::Field);
         let value = match hexadecimal {
@@ -198,8 +201,8 @@ impl Reader {
         }
     }
 
-    /// The text of a value, if there is one. Apache refuses some keys without; they have always counted for nothing
-    /// here, and files that rely on it go on working.
+    /// Returns the value of `key` if it is not empty. Apache rejects an empty value for its `QuorumPeerConfig` fields.
+    /// Quorate has always treated that as unset and only warns, so that existing files keep working.
     fn said(&self, key: &str, example: &str) -> Option<&str> {
         let text = self.text(key);
         if text.is_none() && scope(key) == Scope::Field && self.raw(key).is_some() {
@@ -211,7 +214,7 @@ impl Reader {
     }
 }
 
-/// Whether Apache serves whatever the value says.
+/// Whether an invalid value of `key` is tolerated, which is the case for keys that Apache reads as system properties.
 fn is_lenient(key: &str) -> bool {
     scope(key) != Scope::Field && !key.starts_with(OWN)
 }
@@ -227,7 +230,7 @@ mod tests {
         Reader::new(Path::new("zoo.cfg"), text, &Flags::default())
     }
 
-    /// What is used, and whether the warning says so.
+    /// Asserts that `line` yields `expected`, with a warning exactly if the value was replaced.
     #[track_caller]
     fn check(line: &str, default: i64, low: i64, instead: Instead, expected: i64) {
         let r = reader(line);

@@ -1,12 +1,13 @@
-//! What is offered in a handshake: `ssl.protocol`, `ssl.enabledProtocols`, `ssl.ciphersuites`.
+//! The TLS versions and cipher suites to enable: `ssl.protocol`, `ssl.enabledProtocols` and `ssl.ciphersuites`.
 //!
-//! Source: `ClientX509Util.getEnabledProtocols` of Apache ZooKeeper 3.9. Java's lists name much that is not safe;
-//! what of them is not there is said, and a list of which nothing is left is refused.
+//! Mirrors `ClientX509Util.getEnabledProtocols` of Apache ZooKeeper 3.9. Lists written for Java often include insecure
+//! entries that Quorate does not support. Those are ignored with a warning, and a list with no supported entry is
+//! rejected.
 
 use super::super::error::ConfigError;
 use super::super::reader::Reader;
 
-/// A version of TLS.
+/// A supported TLS protocol version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsVersion {
     /// TLS 1.2.
@@ -15,16 +16,16 @@ pub enum TlsVersion {
     V13,
 }
 
-/// Versions and cipher suites that go together.
+/// A compatible set of enabled TLS versions and cipher suites.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offered {
-    /// At least one.
+    /// The enabled TLS versions. Never empty.
     pub versions: Vec<TlsVersion>,
-    /// In rustls's names; empty: those of rustls.
+    /// The enabled cipher suites, by their rustls names. Empty means the rustls defaults.
     pub cipher_suites: Vec<String>,
 }
 
-/// Names of suites: Java's and rustls's, where those of TLS 1.3 begin with their version.
+/// The supported cipher suites as (Java name, rustls name). The rustls names of TLS 1.3 suites start with `TLS13_`.
 const SUITES: [(&str, &str); 9] = [
     ("TLS_AES_256_GCM_SHA384", "TLS13_AES_256_GCM_SHA384"),
     ("TLS_AES_128_GCM_SHA256", "TLS13_AES_128_GCM_SHA256"),
@@ -48,7 +49,7 @@ const RSA_128: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
 const RSA_CHACHA: &str = "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256";
 
 impl Offered {
-    /// Reads them by the beginning of their keys: `ssl` or `ssl.quorum`.
+    /// Reads the TLS versions and cipher suites under `prefix`, which is `ssl` or `ssl.quorum`.
     pub(super) fn read(r: &Reader, family: &str) -> Result<Self, ConfigError> {
         let versions = versions(r, family)?;
         let cipher_suites = cipher_suites(r, family)?;

@@ -1,7 +1,8 @@
-//! Where keys and certificates are: `ssl.keyStore.*`, `ssl.trustStore.*`, and the same below `ssl.quorum.`
+//! Key store and trust store settings: `ssl.keyStore.*`, `ssl.trustStore.*` and their `ssl.quorum.` equivalents.
 //!
-//! Source: `KeyStoreFileType` and `X509Util.getPasswordFromConfigPropertyOrFile` of Apache ZooKeeper 3.9. The type
-//! is what the setting says, else what the name of the file ends in, and here, else what the file has in it.
+//! Mirrors `KeyStoreFileType` and `X509Util.getPasswordFromConfigPropertyOrFile` of Apache ZooKeeper 3.9. The store
+//! format comes from the `type` key, or else from the file extension. Unlike Apache, Quorate then falls back to
+//! detecting the format from the file contents.
 
 use std::path::{Path, PathBuf};
 
@@ -10,38 +11,38 @@ use zk_core::Secret;
 use super::super::error::ConfigError;
 use super::super::reader::Reader;
 
-/// What a store is said to be.
+/// The format of a key or trust store, as declared by its `type` key or file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreKind {
-    /// Text.
+    /// PEM-encoded certificates and keys.
     Pem,
-    /// JKS or PKCS#12: Java reads either under both names.
+    /// JKS or PKCS#12. The two share a variant because Java reads both formats under either type name.
     Java,
 }
 
-/// What opens a store.
+/// The source of the password of a key or trust store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StorePassword {
-    /// `password`.
+    /// The password given directly in the `password` key.
     Given(Secret),
-    /// `passwordPath`: it is read with the store, and may be renewed with it.
+    /// The file named by `passwordPath`. It is read whenever the store is, so both can be rotated together.
     File(PathBuf),
 }
 
-/// A file with keys or certificates.
+/// The location, format and password of a key store or trust store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreFile {
-    /// What its settings begin with, for messages: `ssl.keyStore`.
+    /// The prefix of this store's configuration keys, such as `ssl.keyStore`, for error messages.
     pub family: &'static str,
-    /// The file; or a directory with `tls.key` and `tls.crt`, or with `ca.crt`, as Kubernetes mounts a secret.
+    /// The store file, or the directory of a mounted Kubernetes Secret that holds `tls.key` and `tls.crt`, or `ca.crt`.
     pub path: PathBuf,
-    /// `None`: what is in it tells.
+    /// The declared store format. If `None`, the format is detected from the file contents.
     pub kind: Option<StoreKind>,
-    /// `None`: it has none.
+    /// The store's password, if one is configured.
     pub password: Option<StorePassword>,
 }
 
-/// A store by the beginning of its keys; `None` when it has no location.
+/// Reads the store settings under `setting_prefix`, such as `ssl.keyStore`. Returns `None` if `location` is not set.
 pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile>, ConfigError> {
     let key = |tail: &str| format!("{family}.{tail}");
     let location = key("location");
@@ -63,7 +64,8 @@ pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile
     };
     let password = match r.text(&key("passwordPath")).map(PathBuf::from) {
         Some(path) => {
-            // Said here already, where it names the file before anything is started or changed by it.
+            // Read the password file now, so that an unreadable file is reported before the server starts or modifies
+            // anything.
             std::fs::read(&path).map_err(|source| ConfigError::Io {
                 path: path.clone(),
                 op: "read the password",
@@ -84,7 +86,7 @@ pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile
     }))
 }
 
-/// What to do about a store that only Bouncy Castle reads.
+/// Returns the error message for an unsupported BCFKS (Bouncy Castle) store, including the command to convert it.
 pub(crate) fn of_bouncy_castle(path: &Path) -> String {
     let path = path.display();
     format!(
