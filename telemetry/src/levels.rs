@@ -1,39 +1,39 @@
-//! Which lines the log has, as people write it: `info,quorate_server::net::tls=debug`.
+//! Parses log level directives such as `info,quorate_server::net::tls=debug`.
 //!
-//! A part of the syntax of `EnvFilter`, checked more strictly. That takes `debgu` for the name of a module, and
-//! what is written of one module for the wish to hear of no other.
+//! The syntax is a strictly validated subset of `EnvFilter`'s. `EnvFilter` itself would take the typo `debgu` for a
+//! module name, and would silence all other modules if only one module's level is given.
 
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
 
-/// Longest text, bytes.
+/// Maximum length of a log level string, in bytes.
 const LEN_MAX: usize = 1024;
 
-/// Directives in it.
+/// Maximum number of comma-separated directives in a log level string.
 const DIRECTIVES_MAX: usize = 32;
 
-/// The words for levels, quietest first.
+/// The valid level names, least verbose first.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// Levels that were checked.
+/// A validated list of log level directives, such as `info,zk_core=debug`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Levels(String);
 
-/// Why a text says no levels.
+/// The reason why a log level string is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadLevels {
-    /// Too long.
+    /// The string has too many bytes or too many directives.
     #[error("the value has more than {LEN_MAX} bytes or {DIRECTIVES_MAX} directives; shorten it")]
     TooMuch,
-    /// One directive is wrong.
+    /// This directive is neither a level nor `MODULE=LEVEL`.
     #[error(
         "{0:?} is neither a log level nor MODULE=LEVEL; write for example info,quorate_server=debug. The \
          levels are off, error, warn, info, debug and trace"
     )]
     Directive(String),
-    /// Nothing is said of the modules that are not named.
+    /// The string has no default level for the modules that it does not name.
     #[error("the level for all other modules is missing; put one in front, for example info")]
     NoneForTheRest,
 }
@@ -76,7 +76,7 @@ impl FromStr for Levels {
     }
 }
 
-/// One directive, its level in lower case.
+/// Validates one directive and normalizes it: trims whitespace and lowercases the level.
 fn directive(text: &str) -> Result<String, BadLevels> {
     let bad = || BadLevels::Directive(text.trim().to_owned());
     let (module, level) = match text.split_once('=') {

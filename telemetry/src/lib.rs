@@ -1,5 +1,4 @@
-//! What the server and the operator tell about themselves: the log, whose levels can change while they run,
-//! and traces.
+//! Logging with runtime-adjustable levels, and OpenTelemetry tracing, shared by the server and the operator.
 
 mod levels;
 mod log;

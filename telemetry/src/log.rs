@@ -1,7 +1,7 @@
-//! The log: to standard error, as text or as JSON lines, with levels that change while the process runs.
+//! Logging to standard error, as text or JSON lines, with levels that can change at runtime.
 //!
-//! Several may wish for levels. Whoever asked for them for a while goes before the settings, and these before
-//! what the process began with.
+//! The levels have three sources. In order of precedence: a temporary override, the settings, and the levels at
+//! startup.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,40 +14,40 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 use crate::levels::Levels;
 use crate::moved::MovedModules;
 
-/// The variable with the levels that a process begins with.
+/// The environment variable that sets the log levels at startup.
 const VARIABLE: &str = "RUST_LOG";
 
-/// Form of the log lines.
+/// The output format of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One object per line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Whether lines for people name the module that they are of.
+/// Whether text log lines include their target (the module path).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Targets {
-    /// They do.
+    /// Text log lines include the module path.
     Shown,
-    /// They do not.
+    /// Text log lines omit the module path.
     Hidden,
 }
 
-/// Who wished for the levels in force.
+/// The source of the active log levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// The process began with them: `RUST_LOG`, or else the default.
+    /// The levels at startup: `RUST_LOG` if it is set, or else the default.
     Start,
-    /// A setting.
+    /// The levels configured in the runtime settings.
     Settings,
-    /// Somebody asked for them for a while.
+    /// A temporary override that a user requested.
     Request,
 }
 
 impl Source {
-    /// One word.
+    /// Returns the lowercase name of this source, such as `settings`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -58,25 +58,25 @@ impl Source {
     }
 }
 
-/// The levels in force.
+/// The active log levels, their source and their remaining lifetime.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InForce {
-    /// As people write them.
+    /// The level directives, such as `info,zk_core=debug`.
     pub levels: String,
-    /// Who wished for them.
+    /// The source that set these log levels.
     pub source: Source,
-    /// How long they stay; `None`: until somebody wishes for others.
+    /// The remaining time of a temporary override, or `None` if the levels do not expire.
     pub left: Option<Duration>,
 }
 
-/// The log of the process; clones are the same log.
+/// Handle to the process-wide log. Clones refer to the same log.
 #[derive(Debug, Clone)]
 pub struct Log(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     format: LogFormat,
-    /// What the process began with, as people write it.
+    /// The level directives at startup.
     start: String,
     moved: MovedModules,
     filter: reload::Handle<EnvFilter, Registry>,
@@ -98,7 +98,7 @@ struct Request {
 }
 
 impl Log {
-    /// Switches the log of the process on; to be called once. `RUST_LOG` goes before `default`.
+    /// Installs the global log subscriber, so it must be called only once. `RUST_LOG` takes precedence over `default`.
     #[must_use]
     pub fn start(
         format: LogFormat,
@@ -149,25 +149,25 @@ impl Log {
         (Self(Arc::new(inner)), layer)
     }
 
-    /// A log that nobody reads, for tests of what needs one.
+    /// Creates a log handle without installing a subscriber, for tests that need a `Log`.
     #[must_use]
     pub fn unread() -> Self {
         let levels = Levels::info().to_string();
         Self::new(LogFormat::Text, levels, MovedModules::default()).0
     }
 
-    /// Form of its lines.
+    /// Returns the log's output format.
     #[must_use]
     pub fn format(&self) -> LogFormat {
         self.0.format
     }
 
     fn wishes(&self) -> MutexGuard<'_, Wishes> {
-        // Nothing in here can panic half-way through a change.
+        // Poisoning is safe to ignore: no code that holds this lock can panic in the middle of an update.
         self.0.wishes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the settings wish for; `None`: nothing.
+    /// Sets the log levels that come from the settings. `None` removes them.
     pub fn set(&self, levels: Option<Levels>) {
         let mut wishes = self.wishes();
         if wishes.settings != levels {
@@ -176,8 +176,9 @@ impl Log {
         }
     }
 
-    /// Levels for a while, in place of those that were asked for before. Returns the number with which
-    /// [`Log::end`] ends them: whoever asks sees to it that this is done in time.
+    /// Overrides the log levels temporarily, replacing any earlier override, and returns the override's id.
+    ///
+    /// The override does not expire by itself: the caller must pass the id to [`Log::end_override`] after `time`.
     #[must_use]
     pub fn ask(&self, levels: Levels, time: Duration) -> u64 {
         let mut wishes = self.wishes();
@@ -192,7 +193,7 @@ impl Log {
         number
     }
 
-    /// Ends the levels of this number; nothing where others were asked for since.
+    /// Ends the temporary override with this id. Does nothing if a newer override has replaced it.
     pub fn end(&self, number: u64) {
         let mut wishes = self.wishes();
         if wishes
@@ -204,7 +205,7 @@ impl Log {
         }
     }
 
-    /// Ends whatever was asked for.
+    /// Ends the current temporary override of the log levels, if any.
     pub fn end_all(&self) {
         let mut wishes = self.wishes();
         if wishes.request.take().is_some() {
@@ -212,7 +213,7 @@ impl Log {
         }
     }
 
-    /// The levels in force.
+    /// Returns the active log levels and their source.
     #[must_use]
     pub fn in_force(&self) -> InForce {
         self.of(&self.wishes())
@@ -248,7 +249,7 @@ impl Log {
     }
 }
 
-/// The filter for directives that were checked.
+/// Builds an `EnvFilter` from validated directives, translating the old paths of moved modules.
 fn filter_of(directives: &str, moved: MovedModules) -> EnvFilter {
     EnvFilter::builder().parse_lossy(moved.translate(directives))
 }
@@ -284,7 +285,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Returns the lines that `act` writes to a log which begins with the levels `start`.
+    /// Runs `act` against a log with the initial levels `start`, and returns the captured output.
     fn lines_of(start: &str, act: impl FnOnce(&Log)) -> Lines {
         let moved = MovedModules(&[("old", "current")]);
         let (log, filter) = Log::new(LogFormat::Text, start.to_owned(), moved);

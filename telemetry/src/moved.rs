@@ -1,11 +1,11 @@
-//! Old paths of modules, so that log levels which name them keep working.
+//! Translates old module paths in log level directives, so that the directives keep working after a module moves.
 
-/// Modules that have moved: the old path and the current one.
+/// A table of moved modules, as pairs of old path and current path.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MovedModules(pub &'static [(&'static str, &'static str)]);
 
 impl MovedModules {
-    /// The same directives, with the current path of each module.
+    /// Returns `directives` with each old module path replaced by the current one.
     pub(crate) fn translate(self, directives: &str) -> String {
         let one = |directive: &str| {
             let moved = self.0.iter().find_map(|(old, current)| {

@@ -1,4 +1,4 @@
-//! A collector of traces for tests: it takes what it is sent, and tells it.
+//! An in-process OTLP/HTTP collector for tests, which records the spans that it receives.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,30 +22,30 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
-/// A span as a collector sees it.
+/// A span that the test collector received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
-    /// Its name.
+    /// The span name.
     pub name: String,
-    /// The trace that it is of.
+    /// The id of the trace that the span belongs to.
     pub trace: Vec<u8>,
-    /// Its number.
+    /// The span id.
     pub id: Vec<u8>,
-    /// The span that it is a part of; empty for a whole.
+    /// The parent span's id; empty for a root span.
     pub parent: Vec<u8>,
-    /// `SPAN_KIND_SERVER` is 2, `SPAN_KIND_CLIENT` 3.
+    /// The OTLP span kind: 2 is `SPAN_KIND_SERVER`, 3 is `SPAN_KIND_CLIENT`.
     pub kind: i32,
-    /// `STATUS_CODE_ERROR` is 2; 0: nobody says.
+    /// The OTLP status code: 0 is unset, 2 is `STATUS_CODE_ERROR`.
     pub status: i32,
-    /// From when to when, since 1970.
+    /// The span's start and end time, since the Unix epoch.
     pub time: (Duration, Duration),
-    /// What is said about it.
+    /// The span's attributes, with values converted to strings.
     pub attributes: BTreeMap<String, String>,
-    /// What is said about the program.
+    /// The resource attributes of the process that sent the span.
     pub resource: BTreeMap<String, String>,
 }
 
-/// A collector.
+/// An OTLP/HTTP trace collector that keeps the received spans in memory for assertions.
 #[derive(Debug, Clone)]
 pub struct TestCollector {
     address: SocketAddr,
@@ -61,27 +61,27 @@ struct Got {
 }
 
 impl TestCollector {
-    /// Begins to take traces on a free port of loopback.
+    /// Starts a collector on a free loopback port.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if no port can be bound.
     pub async fn start() -> io::Result<Self> {
         Self::start_on(Ipv4Addr::LOCALHOST.into()).await
     }
 
-    /// The same, on another address of this machine.
+    /// Starts a collector on a free port of the local IP address `address`.
     ///
     /// # Errors
-    /// There is no such address, or no free port.
+    /// Fails if the address is not local or has no free port.
     pub async fn start_on(address: IpAddr) -> io::Result<Self> {
         let listener = TcpListener::bind((address, 0)).await?;
         Self::listening(listener, |stream| async { Ok(stream) })
     }
 
-    /// The same on loopback, with something such as TLS around each connection.
+    /// Starts a collector on a free loopback port, and passes each connection through `wrap`, for example to add TLS.
     ///
     /// # Errors
-    /// There is no free port.
+    /// Fails if no port can be bound.
     pub async fn wrapped<S, F>(wrap: impl Fn(TcpStream) -> F + Send + 'static) -> io::Result<Self>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -106,7 +106,7 @@ impl TestCollector {
         let got = collector.got.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                // Who cannot be understood goes; the test waits in vain and says so.
+                // Drop a connection whose handshake fails. The test notices by timing out while it waits for spans.
                 let Ok(stream) = wrap(stream).await else {
                     continue;
                 };
@@ -120,13 +120,13 @@ impl TestCollector {
         Ok(collector)
     }
 
-    /// Where it is.
+    /// Returns the address that the collector listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Refuses everything from now on, or nothing.
+    /// Sets whether the collector rejects all export requests with 403 Forbidden.
     pub fn refuse(&self, refuses: bool) {
         *self
             .got
@@ -135,24 +135,24 @@ impl TestCollector {
             .unwrap_or_else(PoisonError::into_inner) = refuses;
     }
 
-    /// All spans so far.
+    /// Returns all spans received so far.
     #[must_use]
     pub fn spans(&self) -> Vec<Span> {
         let spans = self.got.spans.lock();
         spans.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The heads of all requests so far.
+    /// Returns the HTTP headers of all export requests accepted so far.
     #[must_use]
     pub fn headers(&self) -> Vec<http::HeaderMap> {
         let headers = self.got.headers.lock();
         headers.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits until the spans are what a test wants.
+    /// Waits until the received spans satisfy `wanted`, and returns them.
     ///
     /// # Errors
-    /// They are not within `time`; all that there are.
+    /// Fails with the spans received so far if `time` elapses first.
     pub async fn until(
         &self,
         time: Duration,
@@ -243,7 +243,7 @@ fn table(attributes: Vec<KeyValue>) -> BTreeMap<String, String> {
         let value = match attribute.value.and_then(|value| value.value)? {
             Value::StringValue(text) => text,
             Value::IntValue(number) => number.to_string(),
-            // The programs say nothing else of themselves.
+            // Quorate emits only string and integer attributes.
             Value::BoolValue(_)
             | Value::DoubleValue(_)
             | Value::ArrayValue(_)

@@ -1,8 +1,7 @@
-//! Traces by OTLP over HTTP, for whoever names a collector.
+//! Exports traces to a collector with OTLP over HTTP. Nothing in this module runs unless a collector is configured.
 //!
-//! Where there is none, nothing of this runs. What a program is called, and more about it, can be said with
-//! `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`, and what its requests to the collector carry with
-//! `OTEL_EXPORTER_OTLP_HEADERS`
+//! `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` set the service name and further resource attributes, and
+//! `OTEL_EXPORTER_OTLP_HEADERS` adds headers to the export requests
 //! (<https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/>).
 
 mod endpoint;
@@ -28,24 +27,24 @@ pub use self::http::ConnectorError;
 use self::http::Sender;
 pub use self::ratio::{BadRatio, Ratio, Sampler};
 
-/// The variable that names the program in traces.
+/// The environment variable that overrides the service name in traces.
 const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
 
-/// How long the end of a process waits for its last spans to be taken.
+/// Maximum time to wait at shutdown for the remaining spans to be exported.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
-/// Why there are no traces.
+/// The reason why the trace exporter could not be started.
 #[derive(Debug, Error)]
 pub enum TracesError {
-    /// The way to the collector.
+    /// The HTTP client for the collector could not be set up.
     #[error("{0}")]
     Connector(#[from] ConnectorError),
-    /// What is said of it.
+    /// The OTLP exporter's configuration is invalid.
     #[error("{0}")]
     Exporter(#[from] ExporterBuildError),
 }
 
-/// The traces of the process.
+/// The process's OpenTelemetry tracer and its batching exporter.
 #[derive(Debug, Clone)]
 pub struct Traces {
     provider: SdkTracerProvider,
@@ -53,11 +52,11 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// Begins to send to `collector`, on `runtime`. `service` is the name of the program where the
-    /// environment has no other; `attributes` are true of each span.
+    /// Starts exporting spans to `collector`, with the HTTP requests running on `runtime`. `service` is the service
+    /// name unless the environment overrides it, and `attributes` are resource attributes.
     ///
     /// # Errors
-    /// The certificates of the authority cannot be read, or the environment says what cannot be.
+    /// Fails if the CA certificates cannot be read or the exporter's configuration in the environment is invalid.
     pub fn start(
         collector: &Collector,
         service: &'static str,
@@ -81,7 +80,7 @@ impl Traces {
             .build();
         let provider = SdkTracerProvider::builder()
             .with_batch_exporter(exporter)
-            // Whoever begins a span has chosen already.
+            // Callers make the sampling decision before they start a span, so export every span.
             .with_sampler(SdkSampler::AlwaysOn)
             .with_resource(resource)
             .build();
@@ -90,13 +89,13 @@ impl Traces {
         Ok(Self { provider, tracer })
     }
 
-    /// What begins spans.
+    /// Returns the tracer with which to start spans.
     #[must_use]
     pub fn tracer(&self) -> &SdkTracer {
         &self.tracer
     }
 
-    /// Sends what there is, and nothing any more. Waits for the collector, for two seconds at most.
+    /// Flushes the remaining spans and stops the exporter. Waits at most two seconds for the collector.
     pub async fn end(self) {
         let ended =
             tokio::task::spawn_blocking(move || self.provider.shutdown_with_timeout(LAST_WORDS));

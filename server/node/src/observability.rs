@@ -1,4 +1,4 @@
-//! What the server reports about itself: log, audit log, metrics, traces.
+//! The server's logs, audit log, metrics and traces.
 
 pub mod audit;
 pub mod calendar;

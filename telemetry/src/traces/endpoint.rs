@@ -1,4 +1,4 @@
-//! Where traces go, as people write it: `http://collector:4318`.
+//! Parses and validates the trace collector's URL, such as `http://collector:4318`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,22 +7,22 @@ use std::str::FromStr;
 use http::Uri;
 use thiserror::Error;
 
-/// Longest address, bytes.
+/// Maximum length of a collector URL, in bytes.
 const LEN_MAX: usize = 1024;
 
-/// What OTLP over HTTP adds to the address of a collector
+/// The path that OTLP over HTTP appends to a collector's base URL for traces
 /// (<https://opentelemetry.io/docs/specs/otlp/#otlphttp-request>).
 const PATH: &str = "/v1/traces";
 
-/// The address of a collector that takes OTLP over HTTP.
+/// The validated URL of a collector that accepts OTLP over HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Whole, with the path for traces.
+    /// The full URL, including the `/v1/traces` path.
     uri: String,
     encrypted: bool,
 }
 
-/// Why a text is no such address.
+/// The string is not a valid collector URL.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
     "{0:?} is not the address of a collector; write http://HOST:4318, or https://HOST:4318 with a CA file"
@@ -30,13 +30,13 @@ pub struct Endpoint {
 pub struct BadEndpoint(String);
 
 impl Endpoint {
-    /// Where requests go.
+    /// Returns the full URL to which export requests are sent.
     #[must_use]
     pub fn uri(&self) -> &str {
         &self.uri
     }
 
-    /// Whether the collector has to prove who it is.
+    /// Whether the collector's URL uses `https`.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.encrypted
@@ -64,7 +64,7 @@ impl FromStr for Endpoint {
             _ => return Err(bad()),
         };
         let authority = uri.authority().ok_or_else(bad)?;
-        // A name and a password would be shown wherever the address is.
+        // Reject credentials in the URL, because they would leak wherever the URL is logged or displayed.
         if authority.as_str().contains('@') || authority.host().is_empty() || uri.query().is_some()
         {
             return Err(bad());
@@ -78,22 +78,22 @@ impl FromStr for Endpoint {
     }
 }
 
-/// A collector and how its certificate is checked.
+/// A trace collector's endpoint and, for `https`, the CA file that verifies its certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collector {
     endpoint: Endpoint,
     authority: Option<PathBuf>,
 }
 
-/// Why a collector cannot be used.
+/// The collector's URL scheme and CA file setting do not match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadCollector {
-    /// Nothing tells whose certificates count.
+    /// The URL uses `https`, but no CA file is given.
     #[error(
         "the address begins with https, but no CA file is given; name the file with the CA of the collector"
     )]
     NoAuthority,
-    /// There are no certificates to check.
+    /// A CA file is given, but the URL uses plain `http`.
     #[error(
         "a CA file is only used with an address that begins with https; remove the file, or use https"
     )]
@@ -101,10 +101,10 @@ pub enum BadCollector {
 }
 
 impl Collector {
-    /// `authority`: a file with certificates in PEM, one of which must have signed the collector's.
+    /// Combines an endpoint with `ca_file`, a PEM file of the CAs that may sign the collector's certificate.
     ///
     /// # Errors
-    /// There is one and the address is plain, or the other way round.
+    /// Fails if an `https` endpoint has no CA file, or an `http` endpoint has one.
     pub fn new(endpoint: Endpoint, authority: Option<PathBuf>) -> Result<Self, BadCollector> {
         match (endpoint.is_encrypted(), &authority) {
             (true, None) => Err(BadCollector::NoAuthority),
@@ -116,13 +116,13 @@ impl Collector {
         }
     }
 
-    /// Where it is.
+    /// Returns the collector's URL.
     #[must_use]
     pub fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }
 
-    /// The file with those who may sign its certificate.
+    /// Returns the PEM file of the CAs that may sign the collector's certificate.
     #[must_use]
     pub fn authority(&self) -> Option<&PathBuf> {
         self.authority.as_ref()

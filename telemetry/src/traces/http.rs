@@ -1,4 +1,4 @@
-//! Requests to a collector.
+//! The HTTP client that sends OTLP export requests to the trace collector.
 
 use std::fmt;
 use std::path::Path;
@@ -23,32 +23,32 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 
-/// How long a collector has to answer.
+/// Timeout for one request to the collector.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Longest answer that is read, bytes.
+/// Maximum size of a response body from the collector, in bytes.
 const ANSWER_MAX: usize = 64 * 1024;
 
-/// What prevents traces from being sent to a collector.
+/// The HTTP client for the trace collector could not be set up.
 #[derive(Debug, Error)]
 pub enum ConnectorError {
-    /// The authority cannot be read.
+    /// The CA file could not be read or contains no valid certificate.
     #[error("{file}: {why}; it must contain certificates in PEM")]
     Authority {
-        /// Its file.
+        /// Path of the CA file.
         file: String,
-        /// What is wrong with it.
+        /// The reason why the CA file could not be loaded.
         why: String,
     },
-    /// TLS.
+    /// The TLS client configuration could not be built.
     #[error("{0}")]
     Tls(#[from] rustls::Error),
 }
 
 type Way = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// Sends on the runtime of the process, from whatever thread; says once when a collector fails, and once
-/// when it is back.
+/// An HTTP client that can be called from any thread and runs its requests on the process's Tokio runtime. Logs once
+/// when the collector starts failing and once when it recovers.
 pub(super) struct Sender {
     way: Way,
     runtime: Handle,
@@ -62,10 +62,10 @@ impl fmt::Debug for Sender {
 }
 
 impl Sender {
-    /// `authority`: who may sign the collector's certificate.
+    /// Creates a client that trusts the CA certificates in `ca_file`.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the CA file cannot be read.
     pub(super) fn new(authority: Option<&Path>, runtime: Handle) -> Result<Self, ConnectorError> {
         let roots = authority.map_or_else(|| Ok(RootCertStore::empty()), read)?;
         let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
@@ -118,7 +118,7 @@ async fn send(way: Way, request: Request<Bytes>) -> Result<Response<Bytes>, Http
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 
-/// The whole of what went wrong: the outermost error says little.
+/// Formats an error with its whole source chain, because the outermost error alone has little detail.
 fn whole(error: &HttpError) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -132,7 +132,7 @@ fn whole(error: &HttpError) -> String {
 #[async_trait]
 impl HttpClient for Sender {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        // Who asks has a thread without a runtime.
+        // The batch exporter calls this from a thread without a Tokio runtime, so spawn the request on `self.runtime`.
         let way = self.way.clone();
         let sent = self
             .runtime

@@ -1,4 +1,4 @@
-//! Which part of what could be traced is.
+//! The trace sampling ratio, and a deterministic sampler that applies it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,16 +6,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use thiserror::Error;
 
-/// The golden ratio of 2^64: multiples of it lie evenly in the range, whatever beats the caller has.
+/// 2^64 divided by the golden ratio. Its multiples spread evenly over `u64` (a Weyl sequence), so sampling is not
+/// biased by periodic request patterns.
 const STRIDE: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// A part of everything, 0 to 1.
+/// The fraction of operations to trace, from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Ratio(f64);
 
 impl Eq for Ratio {}
 
-/// Why a text is no such part.
+/// The string is not a number from 0 to 1.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
     "{0:?} is not a ratio; write a number from 0 to 1, for example 0.01 to trace one request in a hundred"
@@ -23,10 +24,10 @@ impl Eq for Ratio {}
 pub struct BadRatio(String);
 
 impl Ratio {
-    /// Everything.
+    /// Trace every operation.
     pub const ALL: Self = Self(1.0);
 
-    /// One of a hundred.
+    /// Trace one operation in a hundred.
     pub const HUNDREDTH: Self = Self(0.01);
 }
 
@@ -47,16 +48,16 @@ impl FromStr for Ratio {
     }
 }
 
-/// Chooses that part of what it is asked about.
+/// A deterministic, lock-free sampler that selects a fixed fraction of operations for tracing.
 #[derive(Debug)]
 pub struct Sampler {
-    /// What is below this is chosen; `None`: everything.
+    /// An operation is sampled if the next sequence value is below this threshold. `None` samples every operation.
     below: Option<u64>,
     at: AtomicU64,
 }
 
 impl Sampler {
-    /// Chooses `ratio`.
+    /// Creates a sampler that selects the fraction `ratio` of all operations.
     #[must_use]
     pub fn new(ratio: Ratio) -> Self {
         #[expect(
@@ -72,7 +73,7 @@ impl Sampler {
         }
     }
 
-    /// Whether the next one is chosen.
+    /// Advances the sampler and returns whether the next operation should be traced.
     pub fn chooses(&self) -> bool {
         self.below
             .is_none_or(|below| self.at.fetch_add(STRIDE, Ordering::Relaxed) < below)

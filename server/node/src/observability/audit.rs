@@ -1,8 +1,8 @@
-//! The audit log: who changed what, who said to be whom, from where, and what came of it.
+//! The audit log: records each write and authentication attempt with its user, source address and result.
 //!
-//! Lines are those of Apache ZooKeeper 3.9 (`AuditEvent`), with lines about logins beside them. They are made
-//! and written by a thread of their own. Nobody waits for it: where the disk is slower than the clients, what
-//! does not fit into the queue is lost, counted, and reported in the audit log itself.
+//! The line format is that of Apache ZooKeeper 3.9 (`AuditEvent`), extended with lines for logins. A dedicated thread
+//! formats and writes the lines, so callers never block. If the disk is slower than the clients, entries that do not
+//! fit into the queue are dropped and counted, and the loss is reported in the audit log itself.
 
 mod line;
 mod queue;
@@ -27,10 +27,10 @@ use line::Entry;
 use queue::Queue;
 use sink::Sink;
 
-/// How long what is in the queue may take to the disk at the end.
+/// Maximum time to wait at shutdown for the queued audit entries to be written.
 const END_MAX: Duration = Duration::from_secs(2);
 
-/// The audit log cannot be written.
+/// The audit log could not be opened.
 #[derive(Debug, Error)]
 #[error(
     "audit log: cannot open {file}: {source}; choose another quorate.audit.file, or set audit.enable=false"
@@ -40,40 +40,40 @@ pub struct AuditError {
     source: std::io::Error,
 }
 
-/// Lines of the audit log.
+/// Counters of written and lost audit log lines.
 #[derive(Debug, Default)]
 pub struct AuditLines {
-    /// Those that were written.
+    /// Audit lines written.
     pub written: Counter,
-    /// Those that were lost, since the queue was full or the file could not be written.
+    /// Audit lines lost because the queue was full or the file could not be written.
     pub lost: Counter,
 }
 
-/// How something ended that is no request of a client.
+/// The `result` field of an audit line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It came about.
+    /// The operation succeeded.
     Success,
-    /// It did not.
+    /// The operation failed.
     Failure,
-    /// It was asked for, and what came of it is not known.
+    /// The operation was requested, but its result is unknown.
     Invoked,
 }
 
-/// Who asked for what without a session: at a handshake, or on the admin port.
+/// An audited request made without a session: in a TLS handshake, or on the admin port.
 #[derive(Debug)]
 pub struct Asked {
-    /// From where.
+    /// IP address of the client.
     pub ip: IpAddr,
-    /// Who, as they say or have proven.
+    /// The user name that the client claimed or authenticated as, if any.
     pub user: Option<String>,
-    /// Name of the operation.
+    /// Operation name to write to the audit line.
     pub operation: &'static str,
-    /// How they said who they are.
+    /// The authentication scheme that the client used, such as `x509`.
     pub scheme: Option<String>,
 }
 
-/// The operation of somebody who says who they are.
+/// Operation name of an authentication attempt in the audit log.
 pub const AUTHENTICATE: &str = "authenticate";
 
 impl Outcome {
@@ -93,7 +93,7 @@ impl Outcome {
     }
 }
 
-/// The audit log of this server; off, it takes everything and does nothing.
+/// Handle to this server's audit log. If auditing is disabled, all calls are no-ops.
 #[derive(Debug, Clone, Default)]
 pub struct Audit(Option<Arc<Shared>>);
 
@@ -112,10 +112,10 @@ impl Shared {
 }
 
 impl Audit {
-    /// Opens it where it is asked for.
+    /// Opens the audit log and starts its writer thread. Returns a disabled log if `settings` is `None`.
     ///
     /// # Errors
-    /// The file cannot be written, or there is no thread to be had.
+    /// Fails if the file cannot be opened or the thread cannot be spawned.
     pub fn start(
         settings: Option<&AuditSettings>,
         format: LogFormat,
@@ -144,12 +144,13 @@ impl Audit {
         }
     }
 
-    /// The core tells something.
+    /// Records an audit event that the core emitted.
     pub fn note(&self, audited: &Audited) {
         self.put(|| Entry::Core(audited.clone()));
     }
 
-    /// A client showed a certificate with this subject, or one that is refused.
+    /// Records a TLS client authentication. `subject` is that of the accepted certificate, or `None` if the client was
+    /// rejected.
     pub fn certificate(&self, from: IpAddr, subject: Option<&str>) {
         let asked = || Asked {
             ip: from,
@@ -160,7 +161,7 @@ impl Audit {
         self.asked(asked, Outcome::of(subject.is_some()));
     }
 
-    /// Somebody without a session asked for something.
+    /// Records a request made without a session. The closure is called only if auditing is enabled.
     pub fn asked(&self, asked: impl FnOnce() -> Asked, outcome: Outcome) {
         self.put(|| Entry::Asked {
             asked: asked(),
@@ -168,19 +169,19 @@ impl Audit {
         });
     }
 
-    /// This server did something by itself.
+    /// Records an operation of the server itself, such as `serverStart`.
     pub fn server(&self, operation: &'static str, outcome: Outcome) {
         self.put(|| Entry::Server { operation, outcome });
     }
 
-    /// How many lines there were.
+    /// Returns the counters of written and lost audit lines.
     #[must_use]
     pub fn lines(&self) -> Arc<AuditLines> {
         let queue = self.0.as_ref().map(|shared| &shared.queue);
         queue.map(|queue| queue.lines().clone()).unwrap_or_default()
     }
 
-    /// Writes what is in the queue, and takes no more.
+    /// Stops accepting audit entries and waits, with a timeout, until the queued ones are written.
     pub async fn end(&self) {
         let Some(shared) = &self.0 else { return };
         shared.queue.close();

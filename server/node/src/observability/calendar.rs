@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-/// `Sun Nov 22 09:53:26 UTC 2026`, from ms since 1970. Beyond the year 9999, which only a damaged file has: that
-/// number.
+/// Formats ms since the Unix epoch like `Sun Nov 22 09:53:26 UTC 2026`. A time beyond the year 9999, which only a
+/// corrupt file contains, is printed as the raw number.
 #[must_use]
 pub fn java_date(epoch_ms: i64) -> String {
     match Timestamp::from_millisecond(epoch_ms) {

@@ -1,4 +1,4 @@
-//! What the core reports, logged and counted.
+//! Turns the core's events (`PeerEvent`) into log lines and metric updates.
 
 mod election;
 
@@ -26,7 +26,7 @@ static DUPLICATES: LazyLock<Repeated> =
 static OVERSIZED: LazyLock<Repeated> =
     LazyLock::new(|| Repeated::new("oversized requests refused"));
 
-/// The counter of a limit, and the cause and remedy for the log.
+/// Maps an exceeded size limit to its metric label and to a log message with the cause and the remedy.
 fn oversized(limit: Oversized) -> (Limit, &'static str) {
     match limit {
         Oversized::Transaction => (
@@ -50,7 +50,7 @@ fn oversized(limit: Oversized) -> (Limit, &'static str) {
     }
 }
 
-/// Logs and counts one event.
+/// Logs an event of the core and updates the corresponding metrics.
 #[expect(clippy::too_many_lines, reason = "one arm per event")]
 pub fn note(metrics: &Metrics, event: &PeerEvent) {
     match event {
@@ -208,7 +208,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             found,
         } => {
             metrics.digest_mismatches.inc();
-            // Each write is one from here on.
+            // After one digest mismatch, every later write mismatches too, so log only at powers of two.
             if metrics.digest_mismatches.value().is_power_of_two() {
                 error!(
                     "the data of this server differs from the leader's: after {zxid} the digest of the tree \
@@ -253,7 +253,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 digests.join(", ")
             );
         }
-        // Measured elsewhere.
+        // These events are not logged. The flow metrics, the namespace metrics or the audit log handle them.
         PeerEvent::SyncsUnderWay { .. }
         | PeerEvent::WatchesFired { .. }
         | PeerEvent::Read { .. }

@@ -1,4 +1,4 @@
-//! Measures what passes between the core and the outside: how long it takes, and how much it is.
+//! Derives latency and throughput metrics from the inputs and outputs of the core.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,22 +14,22 @@ use zk_wire::txn::TxnHeader;
 use crate::clock::{Clock, Reading, ms};
 use crate::observability::metrics::{Metrics, Steps, Times};
 
-/// What is remembered for it, under the lock of the core.
+/// State for deriving latency metrics from the core's inputs and outputs. Guarded by the core's lock.
 #[derive(Debug)]
 pub(crate) struct Flow {
     clock: Clock,
     standalone: bool,
-    /// The role, once it serves.
+    /// This server's role while it serves clients; `None` during election and synchronization.
     serves_as: Option<ServerState>,
-    /// As leader: what was proposed and is not committed, and when. As much as the core has of it.
+    /// Leader only: the uncommitted proposals and their proposal times. Bounded by the core's outstanding proposals.
     proposed: VecDeque<(Zxid, Duration)>,
-    /// As learner: when it began to be synchronized.
+    /// The time at which the current synchronization phase began, if one is in progress.
     sync_began: Option<Duration>,
     steps: Steps,
 }
 
 impl Flow {
-    /// Before the first role.
+    /// Creates the state for a server that has no role yet.
     pub(crate) fn new(clock: Clock, standalone: bool) -> Self {
         Self {
             clock,
@@ -41,7 +41,7 @@ impl Flow {
         }
     }
 
-    /// Something comes from another server.
+    /// Counts the session revalidations and forwarded requests that arrive from learners.
     pub(crate) fn peer_input(&self, m: &Metrics, input: &Input) {
         if let Input::LearnerPacket {
             packet: Packet::Revalidate { .. },
@@ -60,17 +60,17 @@ impl Flow {
         }
     }
 
-    /// A client asks for a session.
+    /// Records a client's connect request as a pending write on its connection.
     pub(crate) fn opened(&mut self, conn: ConnId, at: Reading) {
         self.steps.opened(conn, at.elapsed);
     }
 
-    /// A client is gone; gives the answers that were due to it.
+    /// Forgets a closed client connection, and returns the number of replies that were still owed to it.
     pub(crate) fn closed(&mut self, conn: ConnId) -> u64 {
         self.steps.closed(conn)
     }
 
-    /// So many requests of clients wait for the core.
+    /// Records `count`, the number of client messages that are queued for the core.
     pub(crate) fn waiting(&self, m: &Metrics, count: u64) {
         m.stages.core_queue.observe(count);
         if let Some(ServerState::Following | ServerState::Observing) = self.serves_as {
@@ -78,7 +78,7 @@ impl Flow {
         }
     }
 
-    /// The core is about to take a request, which was sent to it at `sent`.
+    /// Records that the core is about to process a request, which was queued for it at `sent`.
     pub(crate) fn request(
         &mut self,
         m: &Metrics,
@@ -91,22 +91,23 @@ impl Flow {
         self.steps.taken(&m.processors, conn, frame, times);
     }
 
-    /// A request is answered.
+    /// Records the reply to the oldest pending request of `conn`.
     pub(crate) fn answered(&mut self, m: &Metrics, conn: ConnId, now: Duration) {
         self.steps.answered(&m.processors, conn, now);
     }
 
-    /// An input is decided about and carried out.
+    /// Records the end of a step: the core has handled one input, and its outputs have been dispatched.
     pub(crate) fn step(&mut self, m: &Metrics, times: Times) {
         self.steps.ended(&m.processors, times);
     }
 
-    /// All that had come in is carried out.
+    /// Records the end of a turn, in which the core handled a batch of inputs.
     pub(crate) fn turn(&mut self, m: &Metrics, at: Reading) {
         self.steps.turned(&m.processors, at.elapsed);
     }
 
-    /// When this server begins to tell an observer of a commit; `None`: it sends something else, or leads.
+    /// Starts timing if this server is a follower and `packet` relays a commit to an observer. Returns the start time,
+    /// or `None` in all other cases.
     pub(crate) fn passing_on(&self, packet: &Packet) -> Option<Duration> {
         let is_commit = matches!(
             packet,
@@ -116,7 +117,7 @@ impl Flow {
         passes_on.then(|| self.clock.elapsed())
     }
 
-    /// What [`Flow::passing_on`] was asked about is sent.
+    /// Records how long relaying a commit to an observer took. `began` is the result of `start_relay`.
     pub(crate) fn passed_on(&mut self, began: Option<Duration>) {
         if let Some(began) = began {
             let took = self.clock.elapsed().saturating_sub(began);
@@ -124,7 +125,7 @@ impl Flow {
         }
     }
 
-    /// A transaction is handed to the storage thread.
+    /// Records that a transaction was queued for the storage thread.
     pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8], at: Reading) {
         let proposed_ms = TxnHeader::time_of(raw);
         self.steps
@@ -134,7 +135,7 @@ impl Flow {
         }
     }
 
-    /// The disk has done everything up to `through`, which voters acknowledge.
+    /// Records that all disk operations up to `through` are durable. On a voter, this also yields the ACK latency.
     pub(crate) fn durable(&mut self, m: &Metrics, through: DiskSeq, at: Reading) {
         let votes = matches!(
             self.serves_as,
@@ -145,7 +146,7 @@ impl Flow {
             .durable(&m.processors, through, at.elapsed, wall_ms);
     }
 
-    /// A transaction goes to the log.
+    /// Updates the proposal metrics for a transaction that is being appended to the log.
     pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8], at: Reading) {
         match self.serves_as {
             Some(ServerState::Leading) => {
@@ -164,7 +165,7 @@ impl Flow {
         }
     }
 
-    /// The core reports something.
+    /// Updates the metrics that derive from an event of the core.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "the others are not measured"
@@ -256,7 +257,8 @@ impl Flow {
             m.stages.propagation_latency.observe_ms(age);
             m.propagation_duration.observe(age);
         }
-        // A commit is applied in the step in which it is known.
+        // The time from commit to apply is always 0, because the core applies a transaction in the step that commits
+        // it.
         if asked_here {
             m.stages.local_write_committed.observe(0);
         } else {
@@ -285,7 +287,7 @@ impl Flow {
     }
 }
 
-/// The age of what the leader's clock stamped; `None` where that is ahead of this server's.
+/// Returns the age of a timestamp from the leader's clock, or `None` if it is in the future by this server's clock.
 fn age(wall_ms: i64, at: Reading) -> Option<Duration> {
     let age = at.now.wall_ms.checked_sub(wall_ms)?;
     u64::try_from(age).ok().map(Duration::from_millis)

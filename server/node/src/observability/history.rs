@@ -1,7 +1,7 @@
-//! What happened lately, in bounded memory: elections, and how long the disk took.
+//! Bounded in-memory history of recent elections and fsync latencies.
 //!
-//! For people who look at the page of the admin port after something went wrong. Counters tell how often,
-//! this tells when.
+//! The admin port shows this history for troubleshooting. Metrics show how often something happened; the history shows
+//! when.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,18 +15,18 @@ use zk_wire::Sid;
 
 use crate::admin::election_page;
 
-/// Elections that are remembered.
+/// Number of recent elections to keep.
 const ELECTIONS_MAX: usize = 100;
 
-/// Slow flushes that are remembered.
+/// Number of recent slow fsyncs to keep.
 const SLOW_MAX: usize = 50;
 
-/// Minutes whose slowest flush is remembered.
+/// Number of per-minute fsync summaries to keep.
 const MINUTES_MAX: usize = 60;
 
 const MINUTE_MS: i64 = 60_000;
 
-/// The last of many; what is older is forgotten.
+/// A ring buffer that keeps the most recent `len_max` items.
 #[derive(Debug)]
 struct Ring<T> {
     items: VecDeque<T>,
@@ -48,7 +48,6 @@ impl<T: Clone> Ring<T> {
         self.items.push_back(item);
     }
 
-    /// Newest first.
     fn newest_first(&self) -> Vec<T> {
         self.items.iter().rev().cloned().collect()
     }
@@ -58,22 +57,22 @@ impl<T: Clone> Ring<T> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Election {
-    /// When it ended, epoch ms.
+    /// End time of the election, in ms since the Unix epoch.
     pub at_ms: i64,
-    /// Who leads since then.
+    /// Server id of the elected leader.
     pub leader: i64,
-    /// Why there was one.
+    /// The cause of the election, such as `leader_lost`.
     pub cause: &'static str,
-    /// How long this server looked for a leader, ms.
+    /// Time that this server spent looking for a leader, in ms.
     pub took_ms: u64,
-    /// The round in which it was decided; `None`: the leadership was transferred without votes.
+    /// The deciding election round, or `None` for a leadership transfer without votes.
     pub round: Option<i64>,
-    /// What each voter said last.
+    /// The last known vote of each voter.
     pub voters: Vec<VoterPage>,
 }
 
 impl Election {
-    /// One that ended at `at_ms`, epoch ms.
+    /// Creates the record of an election that ended at `at_ms` (ms since the Unix epoch).
     #[must_use]
     pub fn new(
         at_ms: i64,
@@ -97,25 +96,25 @@ impl Election {
     }
 }
 
-/// A flush of the log that took long.
+/// A slow fsync of the transaction log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SlowFsync {
-    /// When it ended, epoch ms.
+    /// End time of the fsync, in ms since the Unix epoch.
     pub at_ms: i64,
-    /// How long it took, ms.
+    /// Duration of the fsync, in ms.
     pub took_ms: u64,
 }
 
-/// The flushes of a minute.
+/// Summary of the transaction log fsyncs in one wall-clock minute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FsyncMinute {
-    /// When it began, epoch ms.
+    /// Start of the minute, in ms since the Unix epoch.
     pub at_ms: i64,
-    /// The slowest, µs.
+    /// Duration of the slowest fsync in this minute, in µs.
     pub max_us: u64,
-    /// How many there were.
+    /// Number of fsyncs in this minute.
     pub count: u64,
 }
 
@@ -134,7 +133,7 @@ impl Fsyncs {
         let began_ms = at_ms - at_ms.rem_euclid(MINUTE_MS);
         let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         match self.minutes.items.back_mut() {
-            // A clock that went back counts for the minute that is there.
+            // If the wall clock stepped backwards, count the fsync in the latest recorded minute.
             Some(minute) if minute.at_ms >= began_ms => {
                 minute.max_us = minute.max_us.max(took_us);
                 minute.count += 1;
@@ -148,7 +147,7 @@ impl Fsyncs {
     }
 }
 
-/// All that is remembered.
+/// This server's recent elections and fsync latencies, for the admin port.
 #[derive(Debug)]
 pub struct History {
     elections: Mutex<Ring<Election>>,
@@ -168,29 +167,29 @@ impl Default for History {
 }
 
 impl History {
-    /// Notes the end of an election.
+    /// Records a completed election.
     pub fn elected(&self, election: Election) {
         locked(&self.elections).push(election);
     }
 
-    /// Notes a flush of the log that ended at `at_ms` (epoch ms).
+    /// Records an fsync of the transaction log that ended at `at_ms` (ms since the Unix epoch).
     pub fn flushed(&self, at_ms: i64, took: Duration, is_slow: bool) {
         locked(&self.fsyncs).note(at_ms, took, is_slow);
     }
 
-    /// Elections, newest first.
+    /// Returns the recent elections, newest first.
     #[must_use]
     pub fn elections(&self) -> Vec<Election> {
         locked(&self.elections).newest_first()
     }
 
-    /// Slow flushes, newest first.
+    /// Returns the recent slow fsyncs, newest first.
     #[must_use]
     pub fn slow_fsyncs(&self) -> Vec<SlowFsync> {
         locked(&self.fsyncs).slow.newest_first()
     }
 
-    /// Minutes in which there were flushes, newest first.
+    /// Returns the per-minute fsync summaries, newest first. Minutes without an fsync are omitted.
     #[must_use]
     pub fn fsync_minutes(&self) -> Vec<FsyncMinute> {
         locked(&self.fsyncs).minutes.newest_first()
@@ -198,7 +197,7 @@ impl History {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing in here can panic half-way through a change.
+    // Poisoning is safe to ignore: no code that holds these locks can panic in the middle of an update.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

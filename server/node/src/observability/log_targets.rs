@@ -1,8 +1,8 @@
-//! Released names of the modules that log.
+//! Module paths from earlier releases that remain valid as log targets.
 
 use quorate_telemetry::MovedModules;
 
-/// Log levels may name a module without its folder.
+/// Maps the old path of each moved module to its current path, so that existing log level settings keep working.
 pub const MOVED: MovedModules = MovedModules(&[
     (
         "quorate_server::client_port",

@@ -1,7 +1,7 @@
-//! Counts and times of this process, and how they are shown.
+//! The metrics of the server process and their text formats.
 //!
-//! Names and meanings are those of Apache ZooKeeper 3.9, so that dashboards and alerts go on working;
-//! own metrics begin with `zk_`. One list of samples feeds both `/metrics` and `mntr`.
+//! Names and meanings follow Apache ZooKeeper 3.9, so that existing dashboards and alerts keep working.
+//! Quorate-specific metrics have the prefix `zk_`. One list of samples feeds both `/metrics` and `mntr`.
 
 mod families;
 mod histogram;
@@ -58,204 +58,205 @@ impl Kind for HoldEnd {
     }
 }
 
-/// When a certificate is good, in seconds since 1970; both 0: there is none.
+/// Validity period of a TLS certificate, in seconds since the Unix epoch. Both gauges are 0 if there is no certificate.
 #[derive(Debug, Default)]
 pub struct Validity {
-    /// Its first second.
+    /// Start of the certificate's validity period.
     pub not_before: Gauge,
-    /// Its last second.
+    /// End of the certificate's validity period.
     pub not_after: Gauge,
 }
 
-/// Room in a file system, bytes; both 0: it is not known.
+/// Free and total space of a file system, in bytes. Both gauges are 0 if unknown.
 #[derive(Debug, Default)]
 pub struct Space {
-    /// For this process to write.
+    /// Bytes available to this process.
     pub free: Gauge,
-    /// In all.
+    /// Total size of the file system, in bytes.
     pub size: Gauge,
 }
 
-/// Everything that the process counts.
+/// All counters, gauges, summaries and histograms of the server process.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Frames from clients.
+    /// Frames received from clients.
     pub packets_received: Counter,
-    /// Frames to clients.
+    /// Frames sent to clients.
     pub packets_sent: Counter,
-    /// Bytes from clients.
+    /// Bytes received from clients.
     pub bytes_received: Counter,
-    /// Bytes to clients.
+    /// Bytes sent to clients.
     pub response_bytes: Counter,
-    /// Connections refused at accept.
+    /// Client connections rejected by a connection limit or by the connection throttle.
     pub connection_rejected: Counter,
-    /// Connect requests.
+    /// Connect requests received from clients.
     pub connection_request: Counter,
-    /// Connect requests with a session.
+    /// Connect requests that resume an existing session.
     pub connection_revalidate: Counter,
-    /// Clients gone without closing their session.
+    /// Clients that disconnected without closing their session.
     pub connection_drop: Counter,
-    /// Connections that never asked for a session.
+    /// Connections closed because they sent no connect request in time.
     pub sessionless_expired: Counter,
     /// Requests refused by `largeRequestMaxBytes`.
     pub large_requests_rejected: Counter,
     /// Requests that had to wait at the request throttle.
     pub request_throttle_wait_count: Counter,
-    /// How long they waited, ms.
+    /// Time that requests waited at the request throttle, in ms.
     pub request_throttle_queue_time: Summary,
-    /// Requests answered with THROTTLEDOP.
+    /// Requests answered with the error `THROTTLEDOP`.
     pub throttled_ops: Counter,
-    /// Requests carried out though they were stale when the throttle let them pass.
+    /// Requests that were already older than their session timeout when they passed the request throttle.
     pub stale_requests: Counter,
-    /// Stale requests dropped at the throttle.
+    /// Stale requests dropped at the request throttle.
     pub stale_requests_dropped: Counter,
-    /// Tokens missing in the bucket of the connection throttle, seen by each connect request.
+    /// Tokens missing from the connection throttle's bucket, sampled at each connect request.
     pub connection_token_deficit: Summary,
-    /// The connection throttle's chance of a drop, millionths.
+    /// Probability that the connection throttle drops a connection, in millionths.
     pub connection_drop_millionths: Gauge,
-    /// Clients closed since they did not read their replies.
+    /// Client connections closed because the client did not read its replies.
     pub slow_clients_closed: Counter,
-    /// Plain connections of clients on this machine.
+    /// Non-TLS client connections from a loopback address.
     pub plain_local: Counter,
-    /// Plain connections of others.
+    /// Non-TLS client connections from a remote address.
     pub plain_remote: Counter,
-    /// Clients that named this ensemble as the one that they want.
+    /// Clients that sent this ensemble's name in `ensemble` authentication.
     pub ensemble_known: Counter,
-    /// Clients that named another one.
+    /// Clients that sent a different ensemble's name in `ensemble` authentication.
     pub ensemble_other: Counter,
-    /// Clients that named none, or asked a server whose ensemble has no name.
+    /// Skipped `ensemble` authentications: the client sent no name, or this ensemble has none configured.
     pub ensemble_unchecked: Counter,
-    /// Plain connections to an admin port that speaks HTTPS, too.
+    /// Plain HTTP connections to an admin port that also serves HTTPS.
     pub insecure_admin: Arc<Counter>,
-    /// TLS handshakes refused for want of a place.
+    /// TLS handshakes refused because too many were already in progress.
     pub tls_handshake_exceeded: Counter,
     /// TLS handshakes that failed.
     pub unsuccessful_handshake: Counter,
-    /// TLS handshakes begun.
+    /// TLS handshakes started.
     pub tls_handshakes_begun: Counter,
-    /// TLS handshakes ended, well or not.
+    /// TLS handshakes finished, whether they succeeded or failed.
     pub tls_handshakes_ended: Counter,
-    /// Clients refused in a handshake for the certificate that they show, or for showing none.
+    /// Clients rejected in the TLS handshake because their certificate was invalid or missing.
     pub tls_auth_failed: Counter,
-    /// Plain connections refused where only TLS is spoken.
+    /// Plaintext connections refused on a TLS-only port.
     pub tls_plain_refused: Counter,
-    /// Renewed certificates taken into use.
+    /// Renewed TLS certificates that were loaded successfully.
     pub tls_reloads: Counter,
-    /// Renewed certificates that could not be used.
+    /// Renewed TLS certificates that failed to load.
     pub tls_reload_failures: Counter,
-    /// Times that changed settings were taken into use.
+    /// Runtime setting changes that were applied.
     pub settings_applied: Counter,
-    /// Lines of the audit log.
+    /// Counters of written and lost audit log lines.
     pub audit: Arc<AuditLines>,
-    /// Requests that were traced.
+    /// Counters of exported and lost request traces.
     pub traces: Arc<TraceCounts>,
-    /// Times that changed settings were refused.
+    /// Runtime setting changes that were rejected.
     pub settings_refused: Counter,
-    /// Times that this member began to look for a leader.
+    /// Number of times that this server entered the LOOKING state.
     pub looking: Counter,
-    /// Elections that ended with a leader, by what they were held for.
+    /// Completed leader elections, by cause.
     pub elections: ByKind<ElectionCause>,
-    /// How long they took.
+    /// Duration of leader elections.
     pub election_duration: Histogram,
-    /// Times in which this server served under no leader.
+    /// Total time that this server has spent without a leader.
     pub leaderless: Absence,
-    /// How long the turns of the core took, ns.
+    /// Total time spent in the core's turns, which run under its exclusive lock, in ns.
     pub core_busy_ns: Counter,
-    /// Times that this server transferred the leadership.
+    /// Successful leadership transfers from this server.
     pub transfers: Counter,
-    /// Times that it could not.
+    /// Failed leadership transfers from this server.
     pub transfers_failed: Counter,
-    /// Times that this server gave up its role because of its disk.
+    /// Number of times that this server gave up its role because its disk was too slow.
     pub disk_step_downs: Counter,
-    /// Connections that were held between two leaders and went on.
+    /// Client connections that were suspended during a leader change and then resumed.
     pub held_connections: Counter,
-    /// Requests that were held.
+    /// Requests that waited on suspended connections during a leader change.
     pub held_requests: Counter,
-    /// Requests that the next leader was asked again.
+    /// Requests that were resubmitted to the new leader after a leader change.
     pub resubmitted_requests: Counter,
-    /// Connections that were held and closed, by what ended them.
+    /// Suspended client connections that were closed instead of resumed, by cause.
     pub holds_ended: ByKind<HoldEnd>,
     /// Learners synchronized by DIFF or TRUNC.
     pub diff: Counter,
     /// Learners synchronized by SNAP.
     pub snap: Counter,
-    /// Sessions expired.
+    /// Global sessions that expired.
     pub stale_sessions_expired: Counter,
-    /// Sessions expired, local ones included.
+    /// Sessions that expired, both global and local.
     pub sessions_expired: Counter,
-    /// Transactions after which the tree was not the leader's.
+    /// Transactions after which this server's tree digest differed from the leader's.
     pub digest_mismatches: Counter,
-    /// Requests, receipt to reply, ms.
+    /// Latency of client requests from receipt to reply, in ms.
     pub latency: Summary,
-    /// Those that read.
+    /// Latency of read requests, in ms.
     pub read_latency: Summary,
-    /// Those that write.
+    /// Latency of write requests, in ms.
     pub update_latency: Summary,
-    /// Replies to clients, bytes.
+    /// Sizes of replies to clients, in bytes.
     pub response_sizes: Sizes,
-    /// Transactions handed to the log, bytes.
+    /// Sizes of the transactions appended to the log, in bytes.
     pub proposal_sizes: Sizes,
-    /// Flushes that took longer than `fsync.warningthresholdms`.
+    /// Transaction log fsyncs that took longer than `fsync.warningthresholdms`.
     pub fsync_slow: Counter,
-    /// Snapshots that were asked for too soon.
+    /// Admin `snapshot` commands rejected by the rate limit.
     pub snapshot_rate_limited: Counter,
-    /// Restores that were asked for too soon.
+    /// Admin `restore` commands rejected by the rate limit.
     pub restore_rate_limited: Counter,
-    /// Restores that failed.
+    /// Restore operations that failed.
     pub restore_errors: Counter,
-    /// Restores that succeeded, ms.
+    /// Duration of successful restore operations, in ms.
     pub restore_time: Summary,
-    /// Snapshots that were asked for and could not be made.
+    /// Admin `snapshot` commands that failed.
     pub snapshot_errors: Counter,
-    /// Closing connections between servers, ms.
+    /// Time to close a connection to another server, in ms.
     pub link_closing: Arc<Summary>,
-    /// fsync of the log, ms.
+    /// Duration of transaction log fsyncs, in ms.
     pub fsync: Summary,
-    /// Disk operations per flush.
+    /// Number of disk operations in each batch of the storage thread.
     pub batch_size: Summary,
-    /// Writing snapshots, ms.
+    /// Time to write a snapshot, in ms.
     pub snapshot: Summary,
-    /// Looking for a leader, ms.
+    /// Duration of leader elections, in ms.
     pub election_time: Summary,
-    /// fsync of the log.
+    /// Duration of transaction log fsyncs, as a Prometheus histogram.
     pub fsync_duration: Histogram,
-    /// As leader, from the proposal of a transaction to its commit.
+    /// Leader only: time from the proposal of a transaction to its commit.
     pub commit_duration: Histogram,
-    /// From the proposal of a transaction, by the leader's clock, to its being applied here.
+    /// Time from the proposal of a transaction (by the leader's clock) until this server applied it.
     pub propagation_duration: Histogram,
-    /// Limits that were reached.
+    /// Number of times that each limit was reached.
     pub limits: Arc<ByKind<Limit>>,
-    /// The certificate of the client port.
+    /// Validity period of the client port's TLS certificate.
     pub client_certificate: Validity,
-    /// The certificate for other servers.
+    /// Validity period of the TLS certificate for connections between servers.
     pub quorum_certificate: Validity,
-    /// The file system of `dataDir`.
+    /// Free and total space of the file system that holds `dataDir`.
     pub data_space: Space,
-    /// The file system of `dataLogDir`.
+    /// Free and total space of the file system that holds `dataLogDir`.
     pub log_space: Space,
-    /// When the last snapshot was durable, s since 1970; 0: there is none.
+    /// Time at which the last snapshot became durable, in seconds since the Unix epoch; 0 if there is none.
     pub snapshot_at: Gauge,
-    /// What is reported by the first part of the path.
+    /// Metrics per namespace, which is the first component of a znode path.
     pub namespaces: Namespaces,
-    /// Metrics that Apache has of its stages and that have a meaning here.
+    /// Apache's metrics for replication, synchronization, startup and watches.
     pub stages: Stages,
-    /// What Apache measures of its request processors.
+    /// Equivalents of the metrics of Apache's request processors.
     pub processors: Processors,
-    /// Reads that are not in the metrics above yet.
+    /// Per-thread counts of reads answered under the shared lock, not yet merged into the other metrics.
     pub shared_reads: SharedReads,
 }
 
 impl Metrics {
-    /// Counts what the core tells of a namespace; false: it tells of something else.
+    /// Updates the per-namespace metrics for an event of the core. Returns false if the event concerns no namespace.
     pub(crate) fn namespace_event(&self, event: &PeerEvent) -> bool {
         if matches!(event, PeerEvent::NamespaceGone { .. }) {
-            // Later, they would bring its metrics back.
+            // Merge the per-thread read counts first; merging them later would recreate the deleted namespace's
+            // metrics.
             self.collect_reads();
         }
         self.namespaces.event(event, &self.limits)
     }
 
-    /// Counts a connection of a client that is not encrypted.
+    /// Counts a non-TLS client connection as local or remote.
     pub fn plain_connection(&self, from: IpAddr) {
         if from.is_loopback() {
             self.plain_local.inc();
@@ -264,7 +265,7 @@ impl Metrics {
         }
     }
 
-    /// What belongs to the server and not to the metrics provider begins at zero again.
+    /// Resets the statistics that Apache keeps outside its metrics provider: packet counts, latency and sizes.
     pub fn reset_server(&self) {
         self.packets_received.reset();
         self.packets_sent.reset();
@@ -273,7 +274,7 @@ impl Metrics {
         self.proposal_sizes.reset();
     }
 
-    /// Every counter and summary begins at zero again.
+    /// Resets all counters and summaries that the metrics provider exports.
     pub fn reset_provider(&self) {
         for sample in samples::of_process(self) {
             sample.reset();
@@ -288,7 +289,7 @@ mod tests {
     use super::*;
     use samples::Sample;
 
-    /// A counter of the process by the name that it is shown under.
+    /// Returns the value of the counter that is exported under the name `wanted`.
     fn counter(metrics: &Metrics, wanted: &str) -> u64 {
         let shown = samples::of_process(metrics);
         let value = |sample: &Sample<'_>| {

@@ -1,8 +1,8 @@
-//! Lines of the log that others can cause as often as they like.
+//! Rate limiting for log messages that clients or peers can trigger at will.
 //!
-//! The first ones are written as they are, and so is the first of each that says something else, so that whoever
-//! looks for what is wrong with a client finds it. The others are counted, and a sum is written from time to time
-//! until none comes any more.
+//! The first messages of a burst are logged in full, and so is the first of each distinct message, so that the cause of
+//! a client's problem can still be found in the log. The rest are counted, and a summary is logged periodically until
+//! the burst ends.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -13,30 +13,30 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-/// Between two sums; after as long without a line, the next ones are written as they are.
+/// Interval between summaries. A burst ends after an interval in which no message was suppressed.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Lines that are written as they are.
+/// Number of messages at the start of a burst that are logged in full.
 const WHOLE_MAX: usize = 10;
 
-/// Lines that say something else and are written after those.
+/// Maximum number of distinct message patterns per burst whose first occurrence is always logged.
 const KINDS_MAX: usize = 32;
 
-/// Addresses that a sum names.
+/// Maximum number of source addresses that a summary lists.
 const NAMED_MAX: usize = 2;
 
-/// Lines of one kind; clones are the same one.
+/// A rate-limited logger for one category of messages. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Repeated(Arc<Kind>);
 
 #[derive(Debug)]
 struct Kind {
     what: String,
-    /// `None`: it is quiet.
+    /// The state of the current burst of messages, or `None` if there is no burst.
     tally: Mutex<Option<Tally>>,
 }
 
-/// How much a line matters.
+/// The log level of a rate-limited message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum Weight {
     #[default]
@@ -53,14 +53,14 @@ impl Weight {
     }
 }
 
-/// What came since it was quiet, and since the last sum.
+/// The state of a burst of messages, with the counts for its next summary.
 #[derive(Debug, Default)]
 struct Tally {
-    /// That of the weightiest line.
+    /// The highest severity of any message in the burst. Summaries are logged at this level.
     weight: Weight,
     whole: usize,
-    /// What was said, without words that have numbers in them: two lines of one kind differ in addresses, ports and
-    /// sessions.
+    /// The message patterns seen so far. A pattern omits words that contain digits, so that messages that differ only
+    /// in addresses, ports or session ids match.
     kinds: BTreeSet<String>,
     summed: u64,
     from: Vec<IpAddr>,
@@ -68,7 +68,7 @@ struct Tally {
 }
 
 impl Repeated {
-    /// Lines that sums call `what`.
+    /// Creates a rate-limited logger. `what` describes its messages in the summary lines.
     #[must_use]
     pub fn new(what: impl Into<String>) -> Self {
         Self(Arc::new(Kind {
@@ -81,13 +81,13 @@ impl Repeated {
         self.0.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes a warning that `from` has caused, or counts it. Only tasks of a runtime may call this: one
-    /// more of them writes the sums.
+    /// Logs a warning caused by the address `from`, or counts it if it is suppressed. Must be called within a Tokio
+    /// runtime, because it may spawn the task that logs the summaries.
     pub fn warn(&self, from: Option<IpAddr>, line: impl Display) {
         self.note(Weight::Warning, from, &line.to_string());
     }
 
-    /// The same for what is no reason to worry.
+    /// Like [`Self::warn`], but logs at the info level.
     pub fn info(&self, from: Option<IpAddr>, line: impl Display) {
         self.note(Weight::Info, from, &line.to_string());
     }
@@ -118,7 +118,8 @@ impl Repeated {
         }
     }
 
-    /// The sum of a period; `None`: there is nothing to be summed up, and it is quiet from here on.
+    /// Returns the summary of the interval that just ended. If no message was suppressed, ends the burst and returns
+    /// `None`.
     fn end_period(&self) -> Option<(Weight, String)> {
         let mut tally = self.lock();
         let sum = tally
@@ -132,7 +133,7 @@ impl Repeated {
 }
 
 impl Tally {
-    /// Counts a line; whether it is written as it is.
+    /// Counts a message. Returns true if it should be logged in full, and false if it is suppressed.
     fn count(&mut self, from: Option<IpAddr>, line: &str) -> bool {
         let words = line.split(' ');
         let words = words.filter(|word| !word.contains(|c: char| c.is_ascii_digit()));

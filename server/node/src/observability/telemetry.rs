@@ -1,4 +1,4 @@
-//! What tells about this server as it works: the log, the audit log, traces.
+//! Starts and stops this server's telemetry: the log, the audit log and request traces.
 
 use opentelemetry::KeyValue;
 use quorate_telemetry::Log;
@@ -11,33 +11,33 @@ use crate::config::{Mode, PodIdentity, Settings};
 use crate::observability::audit::{Audit, AuditError, Outcome};
 use crate::observability::traces::RequestTraces;
 
-/// One of them cannot begin.
+/// The audit log or tracing could not be started.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
-    /// The audit log.
+    /// The audit log could not be opened.
     #[error(transparent)]
     Audit(#[from] AuditError),
-    /// Traces.
+    /// The trace exporter could not be started.
     #[error("traces: {0}; correct quorate.traces.endpoint")]
     Traces(#[from] TracesError),
 }
 
-/// All of them; clones are the same ones.
+/// Handles to the log, the audit log and request traces. Clones share the same outputs.
 #[derive(Debug, Clone)]
 pub struct Telemetry {
-    /// The log, whose levels change.
+    /// The process log, whose levels can be changed at runtime.
     pub log: Log,
-    /// The audit log.
+    /// The audit log; a no-op if auditing is disabled.
     pub audit: Audit,
-    /// Traces of requests.
+    /// Request tracing; a no-op if no collector is configured.
     pub traces: RequestTraces,
 }
 
 impl Telemetry {
-    /// Begins what is asked for.
+    /// Starts the audit log and request tracing, if `settings` enable them.
     ///
     /// # Errors
-    /// A file cannot be opened, or what is said of a collector cannot be.
+    /// Fails if a file cannot be opened or the trace collector's configuration is invalid.
     pub fn start(
         settings: &Settings,
         pod: Option<&PodIdentity>,
@@ -51,7 +51,7 @@ impl Telemetry {
         Ok(Self { log, audit, traces })
     }
 
-    /// Writes down and sends what there is; the audit log says if the server did not even start.
+    /// Flushes and stops the traces and the audit log. If `started` is false, first audits a failed `serverStart`.
     pub async fn end(&self, started: bool) {
         if !started {
             self.audit.server("serverStart", Outcome::Failure);
@@ -61,7 +61,7 @@ impl Telemetry {
     }
 }
 
-/// What tells this server's spans from those of others.
+/// Returns the OpenTelemetry resource attributes that identify this server.
 fn about(settings: &Settings, pod: Option<&PodIdentity>) -> Vec<KeyValue> {
     let sid = match &settings.mode {
         Mode::Standalone => None,

@@ -1,8 +1,8 @@
-//! Traces of requests: what each waited for, and for how long.
+//! OpenTelemetry traces of client requests, which show where each request spent its time.
 //!
-//! A part of the requests is chosen when they come in. What is known of such a request goes with it until its
-//! reply leaves, and then into a queue, behind which its spans are made. Nobody waits for that: what does not
-//! fit into the queue is lost and counted.
+//! Requests are sampled on arrival. A sampled request carries its timestamps until its reply is sent. They then enter a
+//! queue, from which a background task creates the spans. Request handling never blocks on tracing: if the queue is
+//! full, the trace is dropped and counted.
 
 mod request;
 mod spans;
@@ -23,39 +23,40 @@ use crate::observability::metrics::Counter;
 pub use request::{Answered, Traced};
 pub use writes::{WriteTimes, Writes};
 
-/// What the program is called in traces.
+/// The default OpenTelemetry `service.name` of the server.
 const SERVICE: &str = "quorate";
 
-/// Requests whose spans may wait to be made.
+/// Maximum number of answered requests that wait for their spans to be created.
 const QUEUE_LEN: usize = 4096;
 
-/// Requests that were traced.
+/// Counters of exported and lost request traces.
 #[derive(Debug, Default)]
 pub struct TraceCounts {
-    /// Those whose spans were made.
+    /// Sampled requests whose spans were created.
     pub made: Counter,
-    /// Those whose spans were not, since the queue was full.
+    /// Sampled requests whose traces were dropped because the queue was full.
     pub lost: Counter,
 }
 
-/// The traces of this server; off, it chooses nothing.
+/// Handle to this server's request tracing. If tracing is disabled, no request is sampled.
 #[derive(Debug, Clone, Default)]
 pub struct RequestTraces(Option<Arc<Shared>>);
 
 #[derive(Debug)]
 struct Shared {
     sampler: Sampler,
-    /// `None` is the end.
+    /// Sends answered requests to the task that creates spans. A `None` message stops the task.
     queue: mpsc::Sender<Option<Answered>>,
     counts: Arc<TraceCounts>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl RequestTraces {
-    /// Begins where a collector is named; `attributes` tell this server from others.
+    /// Starts tracing if `settings` name a collector. `attributes` are the resource attributes that identify this
+    /// server.
     ///
     /// # Errors
-    /// What is said of the collector cannot be.
+    /// Fails if the collector's configuration is invalid.
     pub fn start(
         settings: Option<&TraceSettings>,
         attributes: Vec<KeyValue>,
@@ -77,19 +78,19 @@ impl RequestTraces {
         }))))
     }
 
-    /// Whether there are traces at all.
+    /// Whether tracing is enabled.
     #[must_use]
     pub fn are_on(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Chooses a request that came in, or not.
+    /// Decides whether to trace a new request. If so, returns the record that the closure builds.
     pub fn choose(&self, about: impl FnOnce() -> Traced) -> Option<Box<Traced>> {
         let shared = self.0.as_ref()?;
         shared.sampler.chooses().then(|| Box::new(about()))
     }
 
-    /// The reply leaves.
+    /// Queues an answered request for span creation, or counts its trace as lost if the queue is full.
     pub fn answered(&self, answered: Answered) {
         if let Some(shared) = &self.0
             && shared.queue.try_send(Some(answered)).is_err()
@@ -98,7 +99,7 @@ impl RequestTraces {
         }
     }
 
-    /// How many there were.
+    /// Returns the counters of exported and lost traces.
     #[must_use]
     pub fn counts(&self) -> Arc<TraceCounts> {
         let shared = self.0.as_ref();
@@ -107,7 +108,7 @@ impl RequestTraces {
             .unwrap_or_default()
     }
 
-    /// Sends what there is, and chooses nothing that would be sent any more.
+    /// Exports the queued traces and stops the background task. Later traces are dropped.
     pub async fn end(&self) {
         let Some(shared) = &self.0 else { return };
         let task = shared
@@ -115,7 +116,7 @@ impl RequestTraces {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        // The task ends by this word only.
+        // The task exits only when it receives `None`, because `shared` keeps the channel open.
         if let (Some(task), Ok(())) = (task, shared.queue.send(None).await)
             && let Err(e) = task.await
         {
@@ -124,7 +125,7 @@ impl RequestTraces {
     }
 }
 
-/// Makes spans until the end.
+/// Creates the spans of each answered request until it receives `None`, then flushes the exporter.
 async fn work(
     traces: Traces,
     mut answered: mpsc::Receiver<Option<Answered>>,

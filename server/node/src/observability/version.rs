@@ -1,22 +1,23 @@
-//! The version as tools that know Apache's servers read it.
+//! The version string, in the format that tools written for Apache ZooKeeper expect.
 
 use std::sync::OnceLock;
 
 use jiff::Timestamp;
 use zk_wire::APACHE_VERSION;
 
-/// When the sources were committed, s since 1970. The binary says it, which alone is built anew with each commit.
+/// Commit time of the sources, in seconds since the Unix epoch. Set by the binary, so that a new commit does not
+/// rebuild this library.
 static BUILT_AT: OnceLock<i64> = OnceLock::new();
 
-/// The sources were committed at this time, s since 1970; `None`: nobody knows.
+/// Sets the build date to the commit time, in seconds since the Unix epoch. `None` leaves the date unknown.
 pub fn built_at(seconds: Option<i64>) {
     if let Some(seconds) = seconds {
         BUILT_AT.get_or_init(|| seconds);
     }
 }
 
-/// In the form that tools parse, `N.N.N-something, built on DATE`: the release of Apache's that this server answers
-/// like, and our own version.
+/// Returns the version in the format that tools parse, `N.N.N-suffix, built on DATE`. `N.N.N` is the Apache release
+/// that this server is compatible with, and the suffix has Quorate's version.
 #[must_use]
 pub(crate) fn version() -> String {
     text(BUILT_AT.get().copied())

@@ -1,4 +1,4 @@
-//! What there is to tell, as fields in Apache's order (`AuditHelper`, `AuditEvent` of Apache ZooKeeper 3.9).
+//! Converts audit entries to lines, with the fields in the order of Apache ZooKeeper 3.9 (`AuditHelper`, `AuditEvent`).
 
 use bytes::Bytes;
 use zk_core::audit::{Asker, Audited};
@@ -10,13 +10,13 @@ use zk_wire::txn::TxnBody;
 use super::{AUTHENTICATE, Asked, Outcome};
 use zk_wire::data::perms::letters;
 
-/// Longest value of a field, bytes: a client may ask for a path of a megabyte.
+/// Field values are truncated at this many bytes, because a client can send a path of a megabyte.
 const VALUE_LEN_MAX: usize = 4096;
 
-/// What an entry without a request counts for in the queue, bytes.
+/// Fixed number of bytes charged against the audit queue's limit for each entry, in addition to its payload.
 const ENTRY_LEN: usize = 256;
 
-/// Operations that change something, as Apache calls them (`AuditConstants`).
+/// The audited write operations and their names in Apache's `AuditConstants`.
 const NAMES: [(OpCode, &str); 10] = [
     (OpCode::Create, "create"),
     (OpCode::Create2, "create"),
@@ -30,14 +30,14 @@ const NAMES: [(OpCode, &str); 10] = [
     (OpCode::Reconfig, "reconfig"),
 ];
 
-/// Something to tell.
+/// An audit event that is queued for the writer thread and not yet formatted.
 #[derive(Debug)]
 pub(super) enum Entry {
-    /// As the core has it.
+    /// An event emitted by the core: a write, a login or the deletion of an ephemeral znode.
     Core(Audited),
-    /// Somebody without a session asked for something.
+    /// A request made without a session.
     Asked { asked: Asked, outcome: Outcome },
-    /// This server did something by itself.
+    /// An operation of the server itself, such as `serverStart`.
     Server {
         operation: &'static str,
         outcome: Outcome,
@@ -45,7 +45,7 @@ pub(super) enum Entry {
 }
 
 impl Entry {
-    /// What it counts for in the queue, bytes.
+    /// Returns the number of bytes that this entry is charged against the audit queue's limit.
     pub(super) fn len(&self) -> usize {
         let request = match self {
             Self::Core(Audited::Write { body, .. }) => body.len(),
@@ -61,7 +61,7 @@ impl Entry {
     }
 }
 
-/// One line.
+/// One audit log line: its named fields in output order, and its result.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) fields: Vec<(&'static str, String)>,
@@ -84,7 +84,7 @@ impl Line {
             .with("operation", Some(operation.to_owned()))
     }
 
-    /// Adds a field that has a value.
+    /// Appends a sanitized field, unless `value` is `None` or empty.
     fn with(mut self, name: &'static str, value: Option<String>) -> Self {
         let value = value.filter(|value| !value.is_empty());
         self.fields
@@ -93,7 +93,7 @@ impl Line {
     }
 }
 
-/// So many lines were lost.
+/// Builds the line that reports the loss of `count` audit lines.
 pub(super) fn lost(user: &str, count: u64) -> Line {
     by_server(user, "auditLinesLost", Outcome::Failure).with("count", Some(count.to_string()))
 }
@@ -104,7 +104,7 @@ fn by_server(user: &str, operation: &str, outcome: Outcome) -> Line {
         .with("operation", Some(operation.to_owned()))
 }
 
-/// The lines of an entry; `user` is the one that the server runs as.
+/// Converts an entry to its audit lines. `user` is the operating system user that the server runs as.
 pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
     match entry {
         Entry::Core(Audited::Write {
@@ -142,7 +142,7 @@ pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
     }
 }
 
-/// A write of its own, or the operations of a multi.
+/// Builds the audit lines for a write request. A multi or a restore can produce several lines.
 fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>) -> Vec<Line> {
     let request = Request::decode(op, body.clone(), body.len()).unwrap_or_default();
     let result = match outcome {
@@ -171,13 +171,13 @@ fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>)
     } else if let Some(TxnOutcome::Reconfigured(..)) = outcome {
         line.with("znode", Some(CONFIG_PATH.to_owned()))
     } else {
-        // What does not decode names nothing.
+        // No znode path is known, for example because the request could not be decoded.
         line
     };
     vec![line]
 }
 
-/// One line for each change.
+/// Builds one audit line for each znode change in a restore request.
 fn of_restore(who: &Asker, body: &TxnBody, outcome: Outcome) -> Vec<Line> {
     let line = |operation, path: &String| {
         Line::of(who, operation, outcome).with("znode", Some(path.clone()))
@@ -204,7 +204,7 @@ fn failed(outcome: &TxnOutcome) -> bool {
     matches!(outcome, TxnOutcome::Failed(_))
 }
 
-/// The path that a node got.
+/// Returns the actual path of the created znode, or `None` if the outcome is not a successful create.
 fn created(outcome: Option<&TxnOutcome>) -> Option<&str> {
     if let Some(TxnOutcome::Created { path, .. }) = outcome {
         Some(path)
@@ -213,7 +213,7 @@ fn created(outcome: Option<&TxnOutcome>) -> Option<&str> {
     }
 }
 
-/// One line for each change, or one for all where it failed.
+/// Builds one audit line for each write in a multi, or a single `multiOperation` line if the multi failed.
 fn of_multi(who: &Asker, request: Option<&Request>, outcomes: &[TxnOutcome]) -> Vec<Line> {
     let succeeded = !outcomes.iter().any(failed);
     let Some(Request::Multi(ops)) = request.filter(|_| succeeded) else {
@@ -227,7 +227,8 @@ fn of_multi(who: &Asker, request: Option<&Request>, outcomes: &[TxnOutcome]) -> 
         .filter_map(|(op, outcome)| match op {
             MultiOp::Create { create, op } => {
                 let path = created(Some(outcome)).unwrap_or(&create.path);
-                // As Apache, which looks the kind up by the path that was asked for.
+                // Apache looks up the create mode by the requested path, so it omits the mode of sequential znodes.
+                // Match that.
                 let kind = kind(*op, create.flags, false).filter(|_| path == create.path);
                 Some(line("create", path).with("znode_type", kind.map(str::to_owned)))
             }
@@ -238,13 +239,13 @@ fn of_multi(who: &Asker, request: Option<&Request>, outcomes: &[TxnOutcome]) -> 
         .collect()
 }
 
-/// What the operation is called; `None`: it changes nothing.
+/// Returns the audit name of a write operation, or `None` if the operation is not audited.
 fn name(op: OpCode) -> Option<&'static str> {
     let mut names = NAMES.iter();
     names.find(|(known, _)| *known == op).map(|(_, name)| *name)
 }
 
-/// `CreateMode` of the flags; in a multi Apache does not say it of nodes with a time to live.
+/// Returns the name of Apache's `CreateMode` for `flags`. Like Apache, omits it for TTL znodes created in a multi.
 fn kind(op: CreateOp, flags: i32, alone: bool) -> Option<&'static str> {
     if op == CreateOp::Ttl && !alone {
         return None;
@@ -261,7 +262,7 @@ fn kind(op: CreateOp, flags: i32, alone: bool) -> Option<&'static str> {
     })
 }
 
-/// `ZKUtil.aclToString`: nothing stands between two entries.
+/// Formats an ACL like Apache's `ZKUtil.aclToString`, which puts no separator between entries.
 fn acl_text(acl: &[Acl]) -> String {
     let entry = |acl: &Acl| {
         let text = |part: &Option<String>| part.clone().unwrap_or_else(|| "null".to_owned());
@@ -271,8 +272,7 @@ fn acl_text(acl: &[Acl]) -> String {
     acl.iter().map(entry).collect()
 }
 
-/// Without what would end a field or a line, and not too long: what clients write must not look like lines of
-/// the log.
+/// Escapes control characters and truncates long values, so that client input cannot forge audit fields or lines.
 fn printable(value: &str) -> String {
     let mut out = String::with_capacity(value.len().min(VALUE_LEN_MAX));
     for c in value.chars() {

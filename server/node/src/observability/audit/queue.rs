@@ -1,4 +1,4 @@
-//! What waits to be written; bounded, and nobody waits for it.
+//! The bounded queue of audit entries. Producers never block: entries are dropped when the queue is full.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -6,16 +6,16 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use super::AuditLines;
 use super::line::Entry;
 
-/// Entries that may wait.
+/// Maximum number of queued audit entries.
 const ENTRIES_MAX: usize = 20_000;
 
-/// Bytes of requests in them.
+/// Maximum total size of the queued audit entries, in bytes.
 const BYTES_MAX: usize = 16 << 20;
 
-/// An entry and when it was, ms since 1970.
+/// An audit entry with its timestamp in ms since the Unix epoch.
 pub(super) type Timed = (i64, Entry);
 
-/// Between whoever has something to tell and the thread that writes.
+/// Passes audit entries from any number of producers to the writer thread.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     state: Mutex<State>,
@@ -28,24 +28,24 @@ struct State {
     waiting: VecDeque<Timed>,
     bytes: usize,
     closed: bool,
-    /// Lost since it was reported.
+    /// Number of entries or lines lost since the writer thread took the last batch.
     lost: u64,
 }
 
-/// What there is to write.
+/// All entries that were queued when the writer thread drained the queue.
 pub(super) struct Batch {
     pub(super) entries: VecDeque<Timed>,
-    /// Entries that were lost meanwhile.
+    /// Number of entries or lines lost since the previous batch.
     pub(super) lost: u64,
 }
 
 impl Queue {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing in here can panic half-way through a change.
+        // Poisoning is safe to ignore: no code that holds this lock can panic in the middle of an update.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes an entry, or loses it.
+    /// Enqueues an entry, or drops it and counts it as lost if the queue is full or closed.
     pub(super) fn put(&self, at_ms: i64, entry: Entry) {
         let len = entry.len();
         let mut state = self.lock();
@@ -62,7 +62,7 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Waits for something to write; `None`: nothing will come any more.
+    /// Blocks until entries are queued, and takes them all. Returns `None` once the queue is closed and drained.
     pub(super) fn take(&self) -> Option<Batch> {
         let mut state = self.lock();
         while state.waiting.is_empty() && !state.closed {
@@ -81,17 +81,17 @@ impl Queue {
         })
     }
 
-    /// So many lines could not be written; they are to be reported with the next batch.
+    /// Counts `lines` audit lines as lost after a write error. The next batch reports the loss.
     pub(super) fn failed(&self, lines: u64) {
         self.lines.lost.add(lines);
         let mut state = self.lock();
-        // At the end there is nobody left to report to.
+        // After the queue has closed, no later batch is left to report the loss.
         if !state.closed {
             state.lost += lines;
         }
     }
 
-    /// Takes no more.
+    /// Rejects all further entries and wakes the writer thread, so that it drains the queue and exits.
     pub(super) fn close(&self) {
         self.lock().closed = true;
         self.filled.notify_one();

@@ -1,4 +1,4 @@
-//! Where the lines go: standard error, or a file that is put aside when it has grown.
+//! The destination of the audit log: standard error, or a file that is rotated by size.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 
 use crate::config::AuditSettings;
 
-/// A place for lines.
+/// The destination of audit lines.
 #[derive(Debug)]
 pub(super) enum Sink {
-    /// Among the lines of the log.
+    /// Standard error, interleaved with the regular log.
     StandardError,
-    /// A file.
+    /// A file that is rotated by size.
     File(Rotating),
 }
 
-/// A file, and those that were put aside: `audit.log.1` is the youngest.
+/// An audit log file with size-based rotation. `audit.log.1` is the most recently rotated file.
 #[derive(Debug)]
 pub(super) struct Rotating {
     path: PathBuf,
@@ -25,7 +25,7 @@ pub(super) struct Rotating {
     files_max: usize,
 }
 
-/// What the place is called.
+/// Returns the name of the configured audit destination, for error messages.
 pub(super) fn name(settings: &AuditSettings) -> String {
     let file = settings.file.as_ref();
     file.map_or_else(
@@ -49,7 +49,7 @@ impl Sink {
         }))
     }
 
-    /// Writes whole lines.
+    /// Writes `lines`, which must consist of complete lines.
     pub(super) fn write(&mut self, lines: &[u8]) -> io::Result<()> {
         match self {
             Self::StandardError => io::stderr().lock().write_all(lines),
@@ -74,7 +74,7 @@ impl Rotating {
         self.file.write_all(lines)
     }
 
-    /// Gives the file and those before it the next number; the oldest goes.
+    /// Rotates the files: increments each numeric suffix, discards the oldest file and opens a new one.
     fn put_aside(&mut self) -> io::Result<()> {
         let numbered = |number: usize| {
             let mut name = self.path.clone().into_os_string();
@@ -94,7 +94,7 @@ impl Rotating {
     }
 }
 
-/// Renames what is there.
+/// Renames `from` to `to`. A missing source file is not an error.
 fn rename(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -114,7 +114,7 @@ mod tests {
             files_max,
         };
         for line in ["first\n", "second\n", "third\n", "4\n", "fifth\n"] {
-            // Opened anew each time, as by servers that start again.
+            // Reopen the sink for each line, to simulate server restarts.
             Sink::open(&settings)
                 .unwrap()
                 .write(line.as_bytes())

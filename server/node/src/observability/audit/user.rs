@@ -1,15 +1,15 @@
-//! The name of the user that the server runs as.
+//! Looks up the operating system user that the server runs as.
 
 use rustix::process::getuid;
 
-/// Its name, or its number where the machine has no name for it, as in most containers.
+/// Returns the user name of this process, or its numeric uid if `/etc/passwd` has no entry, as in most containers.
 pub(super) fn own_name() -> String {
     let uid = getuid().as_raw().to_string();
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     name_of(&users, &uid).unwrap_or(uid)
 }
 
-/// The first name of this number in a file as passwd(5) has it.
+/// Returns the first user name for `uid` in `users`, which is in passwd(5) format.
 fn name_of(users: &str, uid: &str) -> Option<String> {
     users.lines().find_map(|line| {
         let mut fields = line.split(':');

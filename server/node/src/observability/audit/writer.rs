@@ -1,4 +1,4 @@
-//! The thread that writes the lines.
+//! The thread that formats and writes audit lines.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use super::queue::{Batch, Queue};
 use super::sink::Sink;
 use super::user;
 
-/// Lines that are written at once.
+/// Maximum number of audit lines in one write call.
 const LINES_AT_ONCE: usize = 256;
 
-/// Starts the thread; it ends when the queue is closed and empty.
+/// Starts the audit writer thread, which exits when the queue is closed and empty.
 pub(super) fn spawn(
     queue: Arc<Queue>,
     mut sink: Sink,
@@ -45,7 +45,7 @@ pub(super) fn spawn(
     })
 }
 
-/// The lines of a batch, each with its end.
+/// Formats a batch as newline-terminated lines, preceded by a loss report if entries were lost.
 fn lines(batch: &Batch, user: &str, format: LogFormat) -> Vec<String> {
     let mut out = Vec::with_capacity(batch.entries.len() + 1);
     let reported = batch.entries.front().map_or(0, |(at_ms, _)| *at_ms);

@@ -1,18 +1,18 @@
-//! An election and a synchronization in words, for the log.
+//! Formats elections and learner synchronizations for log messages.
 
 use zk_core::Mono;
 use zk_core::status::{ElectionStatus, Synchronization, VoteStatus, VoterStatus};
 use zk_wire::Round;
 use zk_wire::election::ServerState;
 
-/// The votes, and who is not reached.
+/// Describes each voter's vote, or for how long the voter has been unreachable.
 pub(super) fn votes(election: &ElectionStatus, at: Mono) -> String {
     let voters = election.voters.iter();
     let each: Vec<String> = voters.map(|v| voter(v, election.round, at)).collect();
     each.join("; ")
 }
 
-/// ms as people say it.
+/// Formats a duration in ms for humans, as `7 ms`, `7 s` or `11 min`.
 pub(super) fn time(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),
@@ -51,7 +51,7 @@ fn said(vote: &VoteStatus, round: Round) -> String {
     text
 }
 
-/// How a learner was synchronized, and with how much.
+/// Describes a learner synchronization: its type (DIFF, TRUNC or SNAP) and the amount of data sent.
 pub(super) fn synchronized(sync: &Synchronization) -> String {
     let Synchronization { how, txns, bytes } = sync;
     match *how {

@@ -1,24 +1,24 @@
-//! Metrics of Apache's server that cannot move here, since what they measure is not there.
+//! Apache metrics that never change in Quorate, because the mechanism that they measure does not exist.
 //!
-//! They are shown without observations, so that dashboards and alerts that name them find them, as with a Java
-//! server at rest. Source: `ServerMetrics` of Apache ZooKeeper 3.9.5 and who calls it.
+//! They are exported without observations, as by an idle Java server, so that dashboards and alerts that refer to them
+//! still find them. Source: `ServerMetrics` of Apache ZooKeeper 3.9.5 and its callers.
 
 use super::samples::{Detail, Sample};
 
-/// How such a metric is shown.
+/// The metric type under which an inactive metric is exported.
 #[derive(Debug, Clone, Copy)]
 enum Shape {
     Counter,
     Summary(Detail),
 }
 
-/// A metric without meaning.
+/// An Apache metric that is exported only for compatibility and never changes.
 #[derive(Debug)]
 pub struct Idle {
-    /// Apache's name.
+    /// The metric's name in Apache ZooKeeper.
     pub name: &'static str,
     shape: Shape,
-    /// Why it cannot move.
+    /// The reason why this metric never changes in Quorate.
     pub why: &'static str,
 }
 
@@ -44,7 +44,7 @@ const CACHES: &str = "replies are not cached";
 const FORWARDED: &str = "requests of learners do not wait in a queue of the leader's own clients";
 const POOL: &str = "there is no thread pool to wait for";
 
-/// All of them, as docs/monitoring.md has them.
+/// All Apache metrics that never change in Quorate. A test checks that docs/monitoring.md has the same list.
 #[rustfmt::skip]
 pub const WITHOUT_MEANING: &[Idle] = &[
     idle(COUNTER, "add_dead_watcher_stall_time", WATCHES),
@@ -71,7 +71,7 @@ pub const WITHOUT_MEANING: &[Idle] = &[
 mod tests {
     use super::*;
 
-    /// The page that lists them.
+    /// The documentation page that lists the inactive metrics.
     const PAGE: &str = include_str!("../../../../../docs/monitoring.md");
 
     #[test]
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 
-    /// What rules and dashboards may ask for.
+    /// The metric names that Quorate's alert rules and dashboards may query.
     const ASKED: &str = include_str!("../../../../../e2e/monitoring/metrics.txt");
 
     #[test]

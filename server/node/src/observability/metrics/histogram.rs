@@ -1,15 +1,15 @@
-//! How long things take: counts by fixed bounds, without a lock.
+//! A lock-free histogram of durations with fixed buckets.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Upper bounds, µs: from a flush of a fast disk to a long election.
+/// Inclusive upper bounds of the buckets, in µs. They range from an fsync on a fast disk to a long election.
 const BOUNDS: [u64; 18] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000, 60_000_000,
 ];
 
-/// Durations by their bounds.
+/// A Prometheus-style histogram of durations, with fixed buckets from 100 µs to 60 s.
 #[derive(Debug, Default)]
 pub struct Histogram {
     within: [AtomicU64; BOUNDS.len()],
@@ -17,19 +17,19 @@ pub struct Histogram {
     sum_us: AtomicU64,
 }
 
-/// What a histogram shows.
+/// A snapshot of a histogram, with cumulative bucket counts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Buckets {
-    /// Upper bounds in µs, and how many durations are not above each.
+    /// For each bucket, its upper bound in µs and the number of observations at or below that bound.
     pub(crate) upto: Vec<(u64, u64)>,
-    /// All.
+    /// Total number of observations.
     pub(crate) count: u64,
-    /// Their sum, µs.
+    /// Sum of all observed durations, in µs.
     pub(crate) sum_us: u64,
 }
 
 impl Histogram {
-    /// Observes a duration.
+    /// Records a duration in its bucket.
     pub fn observe(&self, took: Duration) {
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let at = BOUNDS.partition_point(|bound| *bound < us);
@@ -38,7 +38,7 @@ impl Histogram {
         self.sum_us.fetch_add(us, Relaxed);
     }
 
-    /// What was observed so far.
+    /// Returns the current cumulative bucket counts, total count and sum.
     pub(crate) fn buckets(&self) -> Buckets {
         let mut count = 0;
         let within = BOUNDS.into_iter().zip(&self.within);

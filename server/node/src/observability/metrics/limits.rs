@@ -1,61 +1,61 @@
-//! The limits of a server, for the counter of those that were reached.
+//! The values of the `limit` label of `zk_limit_reached_total`.
 
 use super::Kind;
 
-/// A limit.
+/// A server limit that is counted in `zk_limit_reached_total` each time it is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Limit {
-    /// `maxCnxns`: a connection is refused.
+    /// `maxCnxns` was reached, so a client connection is refused.
     Connections,
-    /// `maxClientCnxns`: a connection is refused.
+    /// `maxClientCnxns` was reached for an IP address, so a client connection is refused.
     ConnectionsPerAddress,
-    /// `connection_throttle_*`: a connection is refused.
+    /// The connection throttle (`connection_throttle_*`) refused a client connection.
     ConnectionRate,
-    /// `nio.sessionlessCnxnTimeout`: a connection asked for no session.
+    /// A connection sent no connect request within `nio.sessionlessCnxnTimeout`, so it is closed.
     SessionlessTime,
-    /// `netty.server.outstandingHandshake.limit`: a TLS handshake is refused.
+    /// `netty.server.outstandingHandshake.limit` was reached, so a TLS handshake is refused.
     Handshakes,
-    /// Requests of one connection under way: it is not read for a while.
+    /// A connection has the maximum number of requests in flight, so the server pauses reading from it.
     ConnectionRequests,
-    /// `globalOutstandingLimit`: a connection is not read for a while.
+    /// `globalOutstandingLimit` was reached, so the server pauses reading from a connection.
     OutstandingRequests,
-    /// `request_throttle_max_requests`: a request waits.
+    /// `request_throttle_max_requests` was reached, so a request waits.
     Throttle,
-    /// `jute.maxbuffer`: a connection closes.
+    /// A request exceeded `jute.maxbuffer`, so its connection is closed.
     RequestSize,
-    /// `jute.maxbuffer` and its `extrasize`: a write is refused.
+    /// A transaction could exceed `jute.maxbuffer` plus `jute.maxbuffer.extrasize`, so the write is refused.
     TransactionSize,
-    /// `quorate.replies.bytesMax`, for one reply: a read is refused.
+    /// A single reply would exceed `quorate.replies.bytesMax`, so the read is refused.
     ReplySize,
-    /// ACL checks and quota recounts of one multi: it is refused.
+    /// The ACL checks and quota recounts of a multi would take too long, so the multi is refused.
     RequestWork,
-    /// Identities of one connection: it closes.
+    /// A connection added too many authenticated identities, so it is closed.
     Identities,
-    /// `largeRequestMaxBytes`: a connection closes.
+    /// `largeRequestMaxBytes` was reached, so the connection that sent a large request is closed.
     LargeRequests,
-    /// Replies that a client does not read: its connection closes.
+    /// A client left too many reply bytes unread, so its connection is closed.
     UnreadReplies,
-    /// `quorate.hold.requestsMax`: a connection that is held closes.
+    /// `quorate.hold.requestsMax` was reached during a leader change, so a suspended connection is closed.
     HoldRequests,
-    /// `quorate.hold.bytesMax`: the same.
+    /// `quorate.hold.bytesMax` was reached during a leader change, so a suspended connection is closed.
     HoldBytes,
-    /// `quorate.hold.timeMaxMs`: the same.
+    /// A leader change outlasted `quorate.hold.timeMaxMs`, so a suspended connection is closed.
     HoldTime,
-    /// Connections of the admin port: one more is refused, or the one that was silent for longest closes.
+    /// The admin port has its maximum number of connections, so an idle connection is evicted.
     AdminConnections,
-    /// Connections of strangers at the ports for servers: one more is refused.
+    /// A quorum or election port has too many connections, so an idle one is evicted or the new one is refused.
     PeerConnections,
-    /// File descriptors that are kept for log, snapshots and other servers: a connection is refused.
+    /// Only the file descriptors reserved for the log, snapshots and peers remain, so a connection is closed.
     Descriptors,
-    /// `quorate.replies.bytesMax`: the connection that reads least closes.
+    /// The replies and notifications of all clients exceeded `quorate.replies.bytesMax`, so a connection is closed.
     RepliesBytes,
-    /// `quorate.watches.bytesMax`: a watch is refused.
+    /// `quorate.watches.bytesMax` was reached, so a new watch is refused.
     WatchesBytes,
-    /// `quorate.sessions.max`: a new session is refused.
+    /// `quorate.sessions.max` was reached, so a new session is refused.
     Sessions,
-    /// Snapshots that are sent at once: one more is refused.
+    /// The maximum number of snapshot downloads is in progress, so another download is refused.
     SnapshotDownloads,
-    /// Namespaces that metrics tell of: one more is left out.
+    /// The per-namespace metrics track their maximum number of namespaces, so a new namespace is not counted.
     MetricLabels,
 }
 

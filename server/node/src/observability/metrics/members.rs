@@ -1,4 +1,4 @@
-//! What the member is and has, and as leader what the others have, under own names.
+//! Quorate-specific (`zk_`) metrics for the state of this member and, on the leader, of its learners.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::{Metrics, Space, Validity};
 use crate::clock::ms;
 use crate::context::{Published, ServerContext};
 
-/// Gauges of a member in any state.
+/// Returns the Quorate-specific samples that describe this member's state, in any role.
 pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
     if !context.reading.is_over() {
         return while_reading(context);
@@ -66,7 +66,7 @@ pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
     out
 }
 
-/// What is known before the data directory is read.
+/// Returns the samples that are available while the data directory is still being loaded.
 fn while_reading(context: &ServerContext) -> Vec<Sample<'static>> {
     let mut out = vec![info(context), gauge("zk_serving", 0)];
     out.extend(disks(&context.metrics));
@@ -137,7 +137,7 @@ fn certificates(m: &Metrics) -> [Sample<'static>; 2] {
 
 fn learners(published: &Published, now_ms: u64) -> Vec<Sample<'static>> {
     let s = &published.status;
-    // One that connects again has two connections for a moment, and a metric has one value.
+    // A reconnecting learner briefly has two connections, but a series needs one value. Prefer the synced connection.
     let mut newest: BTreeMap<Sid, &LearnerStatus> = BTreeMap::new();
     for learner in &s.learners {
         let known = newest.entry(learner.sid).or_insert(learner);

@@ -1,4 +1,5 @@
-//! What Apache tells apart by the first part of the path: what was read and written, and quotas.
+//! Apache's per-namespace metrics: bytes read, bytes written and quotas. A namespace is the first component of a znode
+//! path.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,17 +12,18 @@ use zk_core::db::QuotaTotals;
 use super::values::Totals;
 use super::{ByKind, Counter, Limit, Summary};
 
-/// Namespaces that are distinguished. There may be more of them; those that come then are not counted, so that
-/// nobody who may create nodes fills the memory of the server, and of whoever scrapes it.
+/// Maximum number of tracked namespaces. Further ones are not counted, so that a client that may create znodes cannot
+/// exhaust the memory of the server or of the scraper.
 const NAMESPACES_MAX: usize = 1000;
 
-/// Longest label, bytes. A node may have a name of a megabyte, which every scrape would bring several times.
+/// Maximum length of a label value, in bytes. A znode name can be a megabyte long, and each scrape would repeat it
+/// several times.
 const LABEL_LEN_MAX: usize = 128;
 
-/// Bytes of a label that tell long names apart.
+/// Length of the suffix that keeps truncated labels distinct: `~` and a CRC-32 in 8 hex digits.
 const MARK_LEN: usize = 9;
 
-/// What a namespace is called in metrics: its name, or the beginning of a long one and a sum over all of it.
+/// Returns the label value for a namespace: its name or, if that is too long, a prefix plus a CRC-32 of the full name.
 fn label(name: &str) -> Cow<'_, str> {
     if name.len() <= LABEL_LEN_MAX {
         return Cow::Borrowed(name);
@@ -31,14 +33,14 @@ fn label(name: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{begin}~{:08x}", crc32fast::hash(name.as_bytes())))
 }
 
-/// The metrics of one kind, by namespace.
+/// A bounded map from namespace to a metric of type `T`.
 #[derive(Debug)]
 pub(super) struct Set<T>(Mutex<Members<T>>);
 
 #[derive(Debug)]
 struct Members<T> {
     all: BTreeMap<Arc<str>, Arc<T>>,
-    /// The one that counted last: mostly the next one, too, under the same name.
+    /// Cache of the most recently updated entry, because consecutive updates usually hit the same namespace.
     last: Option<(Arc<str>, Arc<T>)>,
 }
 
@@ -56,7 +58,8 @@ impl<T: Default> Set<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the metric of a namespace count; false: there is no room for one more.
+    /// Calls `count` on the metric of `namespace`, creating it if needed. Returns false if the namespace limit is
+    /// reached.
     fn with(&self, namespace: &Arc<str>, count: impl FnOnce(&T)) -> bool {
         let mut members = self.lock();
         if let Some((name, last)) = &members.last
@@ -76,7 +79,7 @@ impl<T: Default> Set<T> {
             }
         };
         count(&one);
-        // A long name is not kept for this.
+        // Do not cache a name that was truncated, because the cache would keep the full long name in memory.
         let is_whole = matches!(label, Cow::Borrowed(_));
         members.last = is_whole.then(|| (namespace.clone(), one));
         true
@@ -88,7 +91,7 @@ impl<T: Default> Set<T> {
         members.last = None;
     }
 
-    /// All of them.
+    /// Returns each tracked namespace with its metric.
     pub(super) fn all(&self) -> Vec<(Arc<str>, Arc<T>)> {
         let members = self.lock();
         let all = members.all.iter();
@@ -96,21 +99,22 @@ impl<T: Default> Set<T> {
     }
 }
 
-/// All of it.
+/// All per-namespace metrics: reads, writes and quotas.
 #[derive(Debug, Default)]
 pub struct Namespaces {
-    /// What clients of this server read, bytes.
+    /// Bytes read by clients of this server.
     pub(super) read: Set<Summary>,
-    /// What was written, by whomever, bytes.
+    /// Bytes written, by clients of any server in the ensemble.
     pub(super) written: Set<Summary>,
-    /// Writes that a hard quota refused.
+    /// Writes rejected by a hard quota.
     pub(super) over_quota: Set<Counter>,
     quotas: ArcSwap<BTreeMap<String, QuotaTotals>>,
 }
 
 impl Namespaces {
-    /// Counts what the core tells of one, and in `reached` when there is no room for it; false: it tells of
-    /// something else.
+    /// Applies an event of the core to the per-namespace metrics. Returns false if the event concerns no namespace.
+    ///
+    /// An event for a namespace beyond the limit is counted in `reached` instead.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others name none")]
     pub(super) fn event(&self, event: &PeerEvent, reached: &ByKind<Limit>) -> bool {
         let counted = match event {
@@ -138,14 +142,14 @@ impl Namespaces {
         true
     }
 
-    /// Counts shared reads.
+    /// Merges one thread's totals of bytes read from `namespace` into the per-namespace metrics.
     pub(super) fn add_reads(&self, namespace: &Arc<str>, bytes: &Totals, reached: &ByKind<Limit>) {
         if !self.read.with(namespace, |summary| summary.add(bytes)) {
             reached.count(Limit::MetricLabels);
         }
     }
 
-    /// What the quotas come to now.
+    /// Replaces the exported quota limits and usage of all namespaces.
     pub fn put_quotas(&self, mut quotas: BTreeMap<String, QuotaTotals>) {
         if quotas.keys().any(|name| name.len() > LABEL_LEN_MAX) {
             let all = quotas.into_iter();
@@ -158,7 +162,7 @@ impl Namespaces {
         }
     }
 
-    /// One figure of the quotas, by namespace.
+    /// Returns one quota value, selected by `figure`, for each namespace.
     pub(super) fn quotas(&self, figure: fn(&QuotaTotals) -> i64) -> Vec<(String, i64)> {
         let quotas = self.quotas.load();
         let named = quotas.iter().take(NAMESPACES_MAX);

@@ -1,6 +1,6 @@
-//! The metrics of our own: what docs/metrics.md and the HELP lines say of them.
+//! The catalog of Quorate-specific (`zk_`) metrics, with the help texts used in HELP lines and in docs/metrics.md.
 
-/// What a metric is, for TYPE lines.
+/// The Prometheus metric type, as written in TYPE lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Type {
     Counter,
@@ -18,13 +18,13 @@ impl Type {
     }
 }
 
-/// A metric of our own.
+/// Name, type, labels, unit and help text of a Quorate-specific metric.
 #[derive(Debug)]
 pub(super) struct Own {
     pub(super) name: &'static str,
     pub(super) kind: Type,
     pub(super) labels: &'static [&'static str],
-    /// Empty where it is a plain number.
+    /// The unit of the metric; empty for a dimensionless number.
     pub(super) unit: &'static str,
     pub(super) help: &'static str,
 }
@@ -45,14 +45,14 @@ const fn own(
     }
 }
 
-/// What is known of a metric of this name.
+/// Looks up a Quorate-specific metric by name. Returns `None` for Apache's metrics.
 pub(super) fn find(name: &str) -> Option<&'static Own> {
     OWN.iter().find(|own| own.name == name)
 }
 
 use Type::{Counter, Gauge, Histogram};
 
-/// All, as docs/metrics.md has them.
+/// All Quorate-specific metrics. A test checks that docs/metrics.md has the same list.
 #[rustfmt::skip]
 pub(super) const OWN: &[Own] = &[
     own(Gauge, "zk_role", &["role"], "", "1 for the role of this member: leader, follower, observer, looking, or standalone"),
@@ -118,7 +118,7 @@ pub(super) const OWN: &[Own] = &[
 mod tests {
     use super::*;
 
-    /// The page that lists them.
+    /// The documentation page that lists the Quorate-specific metrics.
     const PAGE: &str = include_str!("../../../../../docs/metrics.md");
 
     #[test]

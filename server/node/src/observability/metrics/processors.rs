@@ -1,83 +1,83 @@
-//! What Apache measures of its request processors, as far as the same happens here.
+//! Equivalents of the metrics of Apache's request processors.
 //!
-//! Source: `ServerMetrics` of Apache ZooKeeper 3.9 and who calls it: `PrepRequestProcessor`, `SyncRequestProcessor`,
-//! `CommitProcessor`. Here the core does what Apache's first and last of them do, and the storage thread
-//! writes the log.
+//! Source: `ServerMetrics` of Apache ZooKeeper 3.9 and its callers `PrepRequestProcessor`, `SyncRequestProcessor` and
+//! `CommitProcessor`. In Quorate, the core does the work of `PrepRequestProcessor` and `CommitProcessor`, and the
+//! storage thread that of `SyncRequestProcessor`.
 
 use super::samples::{Detail, Sample};
 use super::{Counter, Summary};
 
-/// Counts and times on the way of a request. Times are in ms.
+/// Counts and latencies along the request pipeline, exported under Apache's names. Times are in ms.
 #[derive(Debug, Default)]
 pub struct Processors {
-    /// Requests on their way to the core, those that learners forward included.
+    /// Requests submitted to the core, including those forwarded by learners.
     pub asked: Counter,
-    /// How long a client's request waited for the core.
+    /// Time that a client request waited in the queue for the core, in ms.
     pub asked_wait: Summary,
-    /// As learner: requests of clients that waited when the core came for more.
+    /// Learner only: length of the client request queue, sampled each time the core drains it.
     pub learner_queue: Summary,
-    /// As leader: making proposals of what came in.
+    /// Leader only: time that the core took to turn an input into proposals, in ms.
     pub prepare: Summary,
-    /// As leader: handing them on, to the log and to followers.
+    /// Leader only: time to dispatch proposals to the log and to the followers, in ms.
     pub propose: Summary,
-    /// As leader: making the proposal that ends a session.
+    /// Leader only: time to prepare a proposal that closes a session, in ms.
     pub close_session: Summary,
-    /// As leader: nodes that proposals change.
+    /// Leader only: znode changes that were proposed.
     pub changes_proposed: Counter,
-    /// The same, once they are in the tree.
+    /// Leader only: proposed znode changes that were applied to the tree.
     pub changes_applied: Counter,
-    /// Transactions on their way to the log.
+    /// Transactions queued for the transaction log.
     pub logged: Counter,
-    /// How long they waited for the storage thread.
+    /// Time that a transaction waited in the storage thread's queue, in ms.
     pub log_wait: Summary,
-    /// Writing one, before it is flushed.
+    /// Time to append a transaction to the log, excluding the fsync, in ms.
     pub log_write: Summary,
-    /// From the core to the disk, waiting and flushing included.
+    /// Time from queueing a transaction for the log until it is durable, in ms.
     pub log_durable: Summary,
-    /// As leader and follower: from the proposal, by the leader's clock, to this server's acknowledgement.
+    /// Voters only: time from a proposal (by the leader's clock) to this server's ACK, in ms.
     pub ack: Summary,
-    /// In an ensemble: transactions that are committed, to be applied.
+    /// Committed transactions to apply. Not counted on a standalone server.
     pub commits: Counter,
-    /// A turn of the core in which something was answered or applied.
+    /// Duration of each turn (input batch) of the core that answered a request or applied a transaction, in ms.
     pub turn: Summary,
-    /// Reads that such a turn finds.
+    /// Reads per turn of the core, whether answered in that turn or still pending.
     pub turn_reads: Summary,
-    /// Writes of clients that it finds.
+    /// Client writes per turn of the core, whether answered in that turn or still pending.
     pub turn_writes: Summary,
-    /// Commits that it finds.
+    /// Commits per turn of the core.
     pub turn_commits: Summary,
-    /// Reads that it answers.
+    /// Reads answered per turn of the core.
     pub reads_answered: Summary,
-    /// Transactions that it applies, where there are any.
+    /// Transactions applied per turn of the core, for turns that apply at least one.
     pub commits_applied: Summary,
-    /// How long that takes.
+    /// Time spent applying transactions per turn of the core, in ms.
     pub applying: Summary,
-    /// Connections with a request under way when a write of one is answered.
+    /// Number of connections with pending requests, sampled when a write is answered.
     pub waiting_lines: Summary,
-    /// Requests of a connection under way: when one begins to wait, and when a write is answered.
+    /// Number of pending requests on a connection, sampled when a request has to wait and when a write is answered.
     pub line_len: Summary,
-    /// Reads that waited for a write of their connection and are answered right behind it.
+    /// For each answered write, the number of reads that waited behind it on its connection and were answered with it.
     pub reads_behind: Summary,
-    /// All such reads of a turn that applies something.
+    /// Total number of reads unblocked by writes, per turn of the core that applies a transaction.
     pub turn_reads_behind: Summary,
-    /// Connections whose writes such a turn answers.
+    /// Connection queues unblocked by an answered write, per turn of the core that applies a transaction.
     pub lines_drained: Summary,
-    /// From the core's taking a read to its answer.
+    /// Time from when the core receives a read until it replies, in ms.
     pub read_wait: Summary,
-    /// The same of a write, its commit included.
+    /// Time from when the core receives a write until it replies, including the commit, in ms.
     pub write_wait: Summary,
-    /// Answering reads that wait for nothing.
+    /// Time to process and answer a read that does not have to wait, in ms.
     pub read_answer: Summary,
-    /// Applying and answering writes.
+    /// Time to apply committed writes and answer them, in ms.
     pub write_answer: Summary,
-    /// As follower: handing a commit to the observers that follow it.
+    /// Follower only: time to relay a commit to its observers (as an Apache `ObserverMaster`), in ms.
     pub pass_on: Summary,
-    /// Answers that were due to clients that had gone, or that had given up by their time-out.
+    /// Replies owed to clients that had already disconnected, or that came later than the client's session timeout.
     pub stale_replies: Counter,
 }
 
 impl Processors {
-    /// All of it, by Apache's names.
+    /// Returns the request processor metrics under their Apache names.
     pub(super) fn samples(&self) -> Vec<Sample<'_>> {
         use Detail::{Advanced, Basic};
         let counter = Sample::Counter;

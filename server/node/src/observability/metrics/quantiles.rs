@@ -1,22 +1,22 @@
-//! Quantiles of what was observed, within an eighth of their value, in fixed space.
+//! Approximate quantiles from a fixed-size log-linear histogram, with a relative error of at most 1/8.
 //!
-//! Apache's providers keep samples; buckets that grow with the value need no lock.
+//! Apache's metrics providers keep samples instead. Buckets whose width grows with the value need no lock.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Values below this have a bucket each.
+/// Each value below this threshold has its own bucket.
 const EXACT: u64 = 16;
 
-/// Buckets per power of two above.
+/// Number of buckets per power of two, for values of `EXACT` and above.
 const PER_OCTAVE: u64 = 8;
 
-/// The largest power of two that has buckets; larger values go to the last.
+/// Exponent of the largest power of two that has buckets. Larger values fall into the last bucket.
 const OCTAVE_MAX: u64 = 40;
 
-/// Number of buckets: the exact ones, and those of the octaves 4 to 40.
+/// Total number of buckets: 16 exact ones, plus 8 for each power of two from 2^4 to 2^40.
 const LEN: usize = 16 + 37 * 8;
 
-/// Counts by bucket.
+/// A lock-free log-linear histogram: the number of observations in each bucket.
 #[derive(Debug)]
 pub(super) struct Quantiles(Box<[AtomicU64]>);
 
@@ -26,7 +26,7 @@ impl Default for Quantiles {
     }
 }
 
-/// The bucket of a value.
+/// Returns the index of the bucket that contains `value`.
 fn bucket(value: u64) -> u64 {
     if value < EXACT {
         return value;
@@ -39,7 +39,7 @@ fn bucket(value: u64) -> u64 {
     EXACT + (octave - 4) * PER_OCTAVE + within
 }
 
-/// The smallest value of a bucket.
+/// Returns the smallest value that falls into `bucket`.
 fn floor(bucket: u64) -> u64 {
     if bucket < EXACT {
         return bucket;

@@ -1,5 +1,7 @@
-//! Counts of shared reads. Each thread has its own, because threads that write to the same counter wait for each other.
-//! They are added to the metrics before anybody looks at those.
+//! Per-thread metrics for reads that are answered under the core's shared lock.
+//!
+//! Each thread has its own counts, to avoid contention on shared counters. They are merged into the global metrics
+//! whenever the core publishes its status.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,10 +11,10 @@ use crossbeam_utils::CachePadded;
 use super::Metrics;
 use super::values::Totals;
 
-/// More threads than this share their counts.
+/// Number of per-thread counter slots. Additional threads share slots.
 const THREADS_MAX: usize = 32;
 
-/// Namespaces that a thread keeps apart; for one more, its counts are added at once.
+/// Maximum number of namespaces in one thread's counts. One more triggers an immediate merge into the global metrics.
 const NAMESPACES_MAX: usize = 16;
 
 static THREADS: AtomicUsize = AtomicUsize::new(0);
@@ -21,23 +23,23 @@ thread_local! {
     static THREAD: usize = THREADS.fetch_add(1, Relaxed) % THREADS_MAX;
 }
 
-/// What is counted of a read.
+/// The measurements of one read that was answered under the shared lock.
 #[derive(Debug)]
 pub(crate) struct AnsweredRead<'a> {
     pub(crate) reply_bytes: u64,
     pub(crate) took_ms: u64,
-    /// The namespace, and the bytes that count for it.
+    /// The namespace that was read, and the number of bytes to add to its read metric.
     pub(crate) traffic: Option<(&'a str, u64)>,
 }
 
-/// The counts of all threads.
+/// Read counts that are not yet merged into the global metrics, sharded by thread.
 #[derive(Debug, Default)]
 pub struct SharedReads([CachePadded<Mutex<Counts>>; THREADS_MAX]);
 
 #[derive(Debug, Default)]
 struct Counts {
     replies: Totals,
-    /// Those that took less than a millisecond.
+    /// Number of reads that took less than a millisecond.
     quick: u64,
     namespaces: Vec<(Arc<str>, Totals)>,
 }
@@ -47,7 +49,7 @@ fn lock(counts: &Mutex<Counts>) -> MutexGuard<'_, Counts> {
 }
 
 impl Metrics {
-    /// Counts a shared read, for the calling thread.
+    /// Records a read answered under the shared lock in the calling thread's counts.
     pub(crate) fn count_read(&self, read: &AnsweredRead<'_>) {
         let Some(counts) = self.shared_reads.0.get(THREAD.with(|thread| *thread)) else {
             return;
@@ -74,7 +76,7 @@ impl Metrics {
             .push((namespace.into(), Totals::of(bytes, 1)));
     }
 
-    /// Adds the counts of all threads to the metrics.
+    /// Merges the read counts of all threads into the global metrics.
     pub(crate) fn collect_reads(&self) {
         for counts in &self.shared_reads.0 {
             let counts = std::mem::take(&mut *lock(counts));

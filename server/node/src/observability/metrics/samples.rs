@@ -1,4 +1,5 @@
-//! What is shown, with names and meanings of Apache ZooKeeper 3.9; own metrics begin with `zk_`.
+//! Collects the exported samples. Names and meanings follow Apache ZooKeeper 3.9; Quorate-specific metrics have the
+//! prefix `zk_`.
 
 use std::sync::Arc;
 
@@ -9,19 +10,19 @@ use super::values::ratio_text;
 use super::{ByKind, Counter, Histogram, Kind, Metrics, Stages, Summary};
 use crate::context::ServerContext;
 
-/// How many quantiles a summary shows.
+/// Selects the quantiles that a summary exports, like Apache's `DetailLevel`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// The median.
+    /// The Prometheus output has only the median.
     Basic,
-    /// More.
+    /// The output includes high quantiles such as p99, in addition to the median.
     Advanced,
 }
 
-/// One of several values of a metric.
+/// One time series of a labelled metric: its labels and its value.
 pub(super) struct Series {
     pub(super) labels: Vec<(&'static str, String)>,
-    /// As it is printed.
+    /// The value, already formatted for output.
     pub(super) value: String,
 }
 
@@ -35,32 +36,32 @@ impl Series {
     }
 }
 
-/// One line or family.
+/// One exported metric family: its name and its values.
 pub(super) enum Sample<'a> {
     Gauge(&'static str, i64),
-    /// A gauge as it is printed.
+    /// A gauge whose value is already formatted.
     Text(&'static str, String),
     Counter(&'static str, &'a Counter),
-    /// Counters of one metric, by the values of a label.
+    /// A counter family with one label: the metric name, the label name, and a counter for each label value.
     Counters(&'static str, &'static str, Vec<(&'static str, &'a Counter)>),
-    /// A counter of time, ms.
+    /// A time counter that is given in ms and exported in seconds.
     Seconds(&'static str, u64),
-    /// Gauges of one metric by their labels; there may be none.
+    /// A gauge family with zero or more labelled series.
     Gauges(&'static str, Vec<Series>),
     Histogram(&'static str, &'a Histogram),
-    /// A counter that nothing increments.
+    /// A counter that is always 0.
     Zero(&'static str),
     Summary(&'static str, Detail, Option<&'a Summary>),
-    /// Gauges of one of Apache's sets, by their key.
+    /// An Apache `GaugeSet`: one gauge per key.
     GaugeSet(&'static str, Vec<(String, i64)>),
-    /// Counters of such a set.
+    /// An Apache `CounterSet`: one counter per key.
     CounterSet(&'static str, Vec<(Arc<str>, Arc<Counter>)>),
-    /// Summaries of such a set, with the median.
+    /// An Apache `SummarySet`: one summary per key, with the median as its only quantile.
     SummarySet(&'static str, Vec<(Arc<str>, Arc<Summary>)>),
 }
 
 impl Sample<'_> {
-    /// Begins again, where that is the provider's to do.
+    /// Resets the underlying counters and summaries to zero. Gauges and histograms are not affected.
     pub(super) fn reset(&self) {
         match self {
             Self::Counter(_, counter) => counter.reset(),
@@ -68,7 +69,7 @@ impl Sample<'_> {
             Self::Summary(_, _, Some(summary)) => summary.reset(),
             Self::CounterSet(_, set) => set.iter().for_each(|(_, counter)| counter.reset()),
             Self::SummarySet(_, set) => set.iter().for_each(|(_, summary)| summary.reset()),
-            // Shown to Prometheus only, which wants no steps back.
+            // Histograms and time counters are meant for Prometheus, which expects them never to decrease.
             Self::Histogram(..) | Self::Seconds(..) => {}
             Self::Gauges(..)
             | Self::GaugeSet(..)
@@ -88,7 +89,7 @@ fn by_kind<'a, K: Kind>(name: &'static str, kinds: &'a ByKind<K>) -> Sample<'a> 
     Sample::Counters(name, K::LABEL, kinds.iter().collect())
 }
 
-/// Names of the counters of held connections, in the order of their kinds.
+/// Metric names for closed suspended connections, in the order of `HoldEnd::ALL`.
 const HOLDS_ENDED: [&str; zk_core::HoldEnd::ALL.len()] = [
     "zk_holds_ended_time_total",
     "zk_holds_ended_requests_total",
@@ -206,7 +207,7 @@ fn of_disk(m: &Metrics) -> [Sample<'_>; 9] {
     ]
 }
 
-/// Counts and times of the process, whatever its role.
+/// Returns the samples that the process exports in every role, whether or not it is serving.
 pub(super) fn of_process(m: &Metrics) -> Vec<Sample<'_>> {
     use Detail::{Advanced, Basic};
     use Sample::{Counter, Summary};
@@ -274,8 +275,8 @@ pub(super) fn of_process(m: &Metrics) -> Vec<Sample<'_>> {
     out
 }
 
-/// Gauges of a server that serves; they vanish while it does not, as in Apache, because alerts
-/// count on it (`count(leader_uptime) == 0` means that there is no leader).
+/// Returns the gauges that exist only while the server is serving. As in Apache, they are absent otherwise, and alerts
+/// rely on that: `count(leader_uptime) == 0` means that there is no leader.
 pub(super) fn while_serving(context: &ServerContext) -> Vec<Sample<'static>> {
     let published = context.published();
     let s = &published.status;
@@ -351,7 +352,7 @@ fn while_leading(context: &ServerContext) -> Vec<Sample<'static>> {
     ]
 }
 
-/// Open files of this process, and how many it may open.
+/// Returns the number of open file descriptors of this process and their soft limit, or 0 where unknown.
 fn file_descriptors() -> [u64; 2] {
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
     let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();

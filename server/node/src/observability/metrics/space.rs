@@ -1,4 +1,4 @@
-//! Room on the disks, looked at now and then: a disk that hangs must not hang who asks for metrics.
+//! Polls free disk space in the background, so that a hung disk cannot block a metrics scrape.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use tracing::warn;
 use super::Space;
 use crate::context::ServerContext;
 
-/// Between two looks.
+/// Interval between disk space measurements.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Looks until the task is ended, one look at a time.
+/// Periodically updates the disk space gauges until the task is aborted. Measurements never overlap.
 pub async fn watch(context: Arc<ServerContext>) {
     let mut complained = false;
     loop {
@@ -29,7 +29,7 @@ pub async fn watch(context: Arc<ServerContext>) {
                 complained = true;
             }
             Ok(Err(_)) => {}
-            // The runtime ends.
+            // The runtime is shutting down.
             Err(_) => return,
         }
         tokio::time::sleep(PERIOD).await;
@@ -38,7 +38,7 @@ pub async fn watch(context: Arc<ServerContext>) {
 
 fn look(dir: &Path, space: &Space) -> std::io::Result<()> {
     let found = rustix::fs::statvfs(dir).inspect_err(|_| {
-        // Better no number than an old one.
+        // On error, clear the gauges instead of reporting stale values.
         space.free.set(0);
         space.size.set(0);
     })?;

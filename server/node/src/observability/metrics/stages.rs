@@ -1,64 +1,64 @@
-//! Metrics that Apache has of the stages of its pipeline, where they have a meaning here.
+//! Apache's metrics for replication, synchronization, startup and watches, as far as they apply to Quorate.
 
 use super::{Counter, Summary};
 
-/// Counts and times between the stages.
+/// Counts and latencies of replication, synchronization, startup and watches, exported under Apache's names.
 #[derive(Debug, Default)]
 pub struct Stages {
-    /// As leader of an ensemble: transactions proposed.
+    /// Leader only: transactions proposed. Not counted on a standalone server.
     pub proposals: Counter,
-    /// As leader of an ensemble: transactions committed.
+    /// Leader only: transactions committed. Not counted on a standalone server.
     pub commits: Counter,
-    /// As follower: proposals received.
+    /// Follower only: proposals received.
     pub learner_proposals: Counter,
-    /// As learner: commits received.
+    /// Learner only: commits received.
     pub learner_commits: Counter,
-    /// As leader: sessions that learners asked about.
+    /// Leader only: session revalidation requests received from learners.
     pub revalidations: Counter,
-    /// Watch events sent, bytes.
+    /// Bytes of watch notifications sent to clients.
     pub watch_bytes: Counter,
-    /// As follower: from the proposal, by the leader's clock, to its receipt, ms.
+    /// Follower only: time from a proposal (by the leader's clock) to its receipt, in ms.
     pub proposal_latency: Summary,
-    /// From the proposal, by the leader's clock, to its being applied here, ms.
+    /// Time from a proposal (by the leader's clock) until this server applied it, in ms.
     pub propagation_latency: Summary,
-    /// As learner: from the proposal, by the leader's clock, to the receipt of its commit, ms.
+    /// Learner only: time from a proposal (by the leader's clock) to the receipt of its commit, in ms.
     pub commit_propagation_latency: Summary,
-    /// As leader: from the proposal to a quorum that has it, ms.
+    /// Leader only: time from a proposal until a quorum has acknowledged it, in ms.
     pub quorum_ack_latency: Summary,
-    /// From the commit of what was asked here to its being applied: at once, 0 ms.
+    /// Time from commit to apply for writes of this server's clients. Always 0 ms, as both happen in one step.
     pub local_write_committed: Summary,
-    /// The same for what was asked elsewhere.
+    /// Time from commit to apply for writes of other servers' clients. Always 0 ms, as both happen in one step.
     pub server_write_committed: Summary,
-    /// From the end of a role to serving again, ms.
+    /// Time from losing a role until this server serves clients again, in ms.
     pub unavailable: Summary,
-    /// The same where this server leads then.
+    /// Time from losing a role until this server serves clients again as the leader, in ms.
     pub leader_unavailable: Summary,
-    /// As follower: from the agreement on an epoch to serving, ms.
+    /// Follower only: time from agreeing on the new epoch until serving clients, in ms.
     pub follower_sync: Summary,
-    /// As observer: the same.
+    /// Observer only: time from agreeing on the new epoch until serving clients, in ms.
     pub observer_sync: Summary,
-    /// As leader: learners being synchronized by a snapshot, when one begins or is done.
+    /// Leader only: SNAP synchronizations in progress, sampled when one starts or finishes.
     pub inflight_snap: Summary,
-    /// The same without a snapshot.
+    /// Leader only: synchronizations without a snapshot in progress, sampled when one starts or finishes.
     pub inflight_diff: Summary,
-    /// Disk operations that waited when the storage thread came for more.
+    /// Number of queued disk operations, sampled each time the storage thread drains its queue.
     pub log_queue: Summary,
-    /// Messages of clients that waited when the core came for more.
+    /// Number of queued client messages, sampled each time the core drains its queue.
     pub core_queue: Summary,
-    /// Reading the snapshot at the start, ms.
+    /// Time to load the snapshot at startup, in ms.
     pub startup_snapshot: Summary,
-    /// Reading the log at the start, ms.
+    /// Time to replay the transaction log at startup, in ms.
     pub startup_log: Summary,
-    /// Transactions read from the log at the start.
+    /// Transactions replayed from the log at startup.
     pub startup_txns: Summary,
-    /// Reading all at the start, ms.
+    /// Total time to load the database at startup, in ms.
     pub startup: Summary,
-    /// Connections notified of a node that appeared, for each event.
+    /// Number of connections notified per `NodeCreated` watch event.
     pub node_created: Summary,
-    /// The same of one that went.
+    /// Number of connections notified per `NodeDeleted` watch event.
     pub node_deleted: Summary,
-    /// The same of one whose data was set.
+    /// Number of connections notified per `NodeDataChanged` watch event.
     pub node_changed: Summary,
-    /// The same of one whose children changed.
+    /// Number of connections notified per `NodeChildrenChanged` watch event.
     pub node_children: Summary,
 }

@@ -1,4 +1,5 @@
-//! Measures the core: its steps, one for each thing that comes in, and its turns of several steps.
+//! Derives the request processor metrics from the core's steps and turns. A step handles one input; a turn is a batch
+//! of steps.
 
 mod lines;
 
@@ -10,34 +11,34 @@ use zk_core::{ClientFrame, ConnId, DiskSeq};
 use super::Processors;
 use lines::{Asks, Lines};
 
-/// A step, as times since the start of the process.
+/// Timestamps of one step (the handling of one input by the core), relative to process start.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Times {
-    /// Something came in.
+    /// The time at which the core started to handle the input.
     pub(crate) began: Duration,
-    /// The core had decided what comes of it.
+    /// The time at which the core had produced its outputs.
     pub(crate) decided: Duration,
-    /// That was carried out.
+    /// The time at which the core's outputs had been dispatched.
     pub(crate) done: Duration,
 }
 
-/// What happens in a step.
+/// Measurements collected while the core handles one input.
 #[derive(Debug, Default)]
 struct Step {
-    /// Whose request it is about.
+    /// The connection whose request this step handles, if any.
     conn: Option<ConnId>,
     proposes: bool,
-    /// Whether a proposal ends a session.
+    /// Whether this step proposed a transaction that closes a session.
     closes: bool,
     commits: u64,
     reads: u64,
-    /// Whose write was answered last, and the reads that were answered behind it.
+    /// The connection whose write was answered last, and the number of its reads answered after that write.
     behind: Option<(ConnId, u64)>,
-    /// What it took to tell observers of a commit.
+    /// Time spent relaying commits to observers in this step.
     passing_on: Option<Duration>,
 }
 
-/// What happens in a turn.
+/// Measurements collected during one turn, in which the core handles a batch of inputs.
 #[derive(Debug, Default)]
 struct Turn {
     began: Option<Duration>,
@@ -49,16 +50,16 @@ struct Turn {
     reads_behind: u64,
 }
 
-/// A transaction that is not durable yet.
+/// A transaction that is queued for the log but not yet durable.
 #[derive(Debug)]
 struct Logged {
     seq: DiskSeq,
     at: Duration,
-    /// By the leader's clock, ms since 1970.
+    /// The proposal time by the leader's clock, in ms since the Unix epoch.
     proposed_ms: Option<i64>,
 }
 
-/// What is remembered for it, under the lock of the core.
+/// State for deriving the request processor metrics. Guarded by the core's lock.
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
     lines: Lines,
@@ -68,12 +69,12 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    /// A client asks for a session.
+    /// Records a client's connect request as a pending write on its connection.
     pub(crate) fn opened(&mut self, conn: ConnId, now: Duration) {
         self.lines.taken(conn, Asks::Write, now);
     }
 
-    /// The core takes a request that was sent to it at `sent`.
+    /// Records that the core starts to process a request, which was queued for it at `sent`.
     pub(crate) fn taken(
         &mut self,
         m: &Processors,
@@ -87,7 +88,7 @@ impl Steps {
         self.step.conn = Some(conn);
     }
 
-    /// A request is answered.
+    /// Records the reply to the oldest pending request of `conn`.
     pub(crate) fn answered(&mut self, m: &Processors, conn: ConnId, now: Duration) {
         let Some(answered) = self.lines.answered(conn, now) else {
             return;
@@ -109,7 +110,7 @@ impl Steps {
         self.step.behind = Some((conn, 0));
     }
 
-    /// The reads behind the last write are all answered.
+    /// Records how many reads were answered directly after the most recently answered write.
     fn end_of_line(&mut self, m: &Processors) {
         if let Some((_, reads)) = self.step.behind.take() {
             m.reads_behind.observe(reads);
@@ -118,28 +119,28 @@ impl Steps {
         }
     }
 
-    /// A connection is gone; gives the answers that were due to it.
+    /// Forgets a closed connection, and returns the number of replies that were still owed to it.
     pub(crate) fn closed(&mut self, conn: ConnId) -> u64 {
         self.lines.closed(conn)
     }
 
-    /// This server, as leader, makes a proposal.
+    /// Records that this leader proposed a transaction in the current step.
     pub(crate) fn proposed(&mut self, ends_session: bool) {
         self.step.proposes = true;
         self.step.closes |= ends_session;
     }
 
-    /// A committed transaction is applied.
+    /// Records that a committed transaction was applied in the current step.
     pub(crate) fn applied(&mut self) {
         self.step.commits += 1;
     }
 
-    /// An observer of this follower was sent a commit.
+    /// Records the time that this follower took to relay a commit to an observer.
     pub(crate) fn passed_on(&mut self, took: Duration) {
         *self.step.passing_on.get_or_insert_default() += took;
     }
 
-    /// A step is over.
+    /// Ends the current step and records its measurements in the metrics.
     pub(crate) fn ended(&mut self, m: &Processors, at: Times) {
         self.end_of_line(m);
         let step = std::mem::take(&mut self.step);
@@ -169,7 +170,7 @@ impl Steps {
         self.turn.began.get_or_insert(at.began);
     }
 
-    /// A turn is over.
+    /// Ends the current turn and records its measurements, unless it answered and applied nothing.
     pub(crate) fn turned(&mut self, m: &Processors, now: Duration) {
         let turn = std::mem::take(&mut self.turn);
         let Some(began) = turn.began else { return };
@@ -189,7 +190,7 @@ impl Steps {
         }
     }
 
-    /// A transaction goes to the log.
+    /// Records that a transaction was queued for the log.
     pub(crate) fn logged(
         &mut self,
         m: &Processors,
@@ -205,7 +206,8 @@ impl Steps {
         });
     }
 
-    /// The disk has everything up to `through`. Where this server acknowledges that, `wall_ms` is the time of day.
+    /// Records that all disk operations up to `through` are durable. `wall_ms` is the current wall-clock time if this
+    /// server acknowledges proposals, and `None` otherwise.
     pub(crate) fn durable(
         &mut self,
         m: &Processors,
@@ -218,7 +220,7 @@ impl Steps {
             let age = wall_ms
                 .zip(logged.proposed_ms)
                 .map(|(now, at)| now.saturating_sub(at));
-            // A clock that is behind the leader's measures nothing.
+            // Skip negative ages, which occur if this server's clock is behind the leader's.
             if let Some(age) = age.and_then(|age| u64::try_from(age).ok()) {
                 m.ack.observe(age);
             }

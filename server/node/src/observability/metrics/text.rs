@@ -1,7 +1,7 @@
-//! The samples as text: `/metrics`, `mntr`, `/commands/monitor`.
+//! Renders the samples as text for `/metrics`, `mntr` and `/commands/monitor`.
 //!
-//! Source: `DefaultMetricsProvider` and `PrometheusMetricsProvider` of Apache ZooKeeper 3.9, whose
-//! two spellings differ.
+//! Source: `DefaultMetricsProvider` and `PrometheusMetricsProvider` of Apache ZooKeeper 3.9, which format names and
+//! values differently.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -14,17 +14,17 @@ use super::{Counter, Histogram, Summary};
 use crate::config::MetricsProvider;
 use crate::context::ServerContext;
 
-/// The label of Apache's sets.
+/// The label name that Apache uses for the key of a metric set, such as the namespace.
 const KEY: &str = "key";
 
-/// Quantiles of Prometheus's provider: the label, and how many of a thousand are below.
+/// The quantiles of Apache's Prometheus provider: label value and rank in per mille.
 const PROMETHEUS_QUANTILES: [(&str, u64); 3] = [("0.5", 500), ("0.9", 900), ("0.99", 990)];
 
-/// Quantiles of the default provider.
+/// The quantiles of Apache's default provider: name prefix and rank in per mille.
 const DEFAULT_QUANTILES: [(&str, u64); 4] =
     [("p50", 500), ("p95", 950), ("p99", 990), ("p999", 999)];
 
-/// The page `/metrics`, in the text format of Prometheus.
+/// Renders the `/metrics` page in the Prometheus text format.
 #[must_use]
 pub fn prometheus_text(context: &ServerContext) -> String {
     let mut out = String::with_capacity(64 * 1024);
@@ -50,7 +50,7 @@ pub fn prometheus_text(context: &ServerContext) -> String {
         let own = own::find(name);
         debug_assert!(own.is_none_or(|own| has_labels_of(sample, own)), "{name}");
         let help = match own {
-            // Apache says nothing but the name.
+            // For Apache's metrics, the help text is just the metric name, as in Apache.
             None => (*name).to_owned(),
             Some(own) if own.unit.is_empty() => own.help.to_owned(),
             Some(own) => format!("{} ({})", own.help, own.unit),
@@ -66,7 +66,7 @@ pub fn prometheus_text(context: &ServerContext) -> String {
     out
 }
 
-/// Whether a metric has the labels that are promised.
+/// Whether `sample` has exactly the labels that its catalog entry declares.
 fn has_labels_of(sample: &Sample<'_>, own: &Own) -> bool {
     match sample {
         Sample::Counters(_, label, _) => own.labels == [*label],
@@ -87,7 +87,7 @@ fn has_labels_of(sample: &Sample<'_>, own: &Own) -> bool {
     }
 }
 
-/// A value of a label between its quotes.
+/// Escapes a label value for the Prometheus text format.
 fn escaped(value: &str) -> String {
     let value = value.replace('\\', "\\\\").replace('"', "\\\"");
     value.replace('\n', "\\n")
@@ -155,7 +155,7 @@ fn histogram_lines(name: &str, histogram: &Histogram) -> Vec<(String, String)> {
     lines
 }
 
-/// `label` is a label that all lines have; none if empty.
+/// Renders a summary in the Prometheus format. `label` is a formatted `name="value"` pair for every line, or empty.
 fn summary_lines(
     name: &str,
     label: &str,
@@ -185,8 +185,10 @@ fn summary_lines(
     lines
 }
 
-/// What `mntr` can say of a metric with labels: its sum, and each kind under a name of its own. Who reads
-/// `mntr` knows no braces.
+/// Flattens a Quorate-specific labelled metric for `mntr`, whose consumers cannot parse labels.
+///
+/// A counter family becomes its sum plus one line per label value. Labelled gauges and histograms are omitted. Returns
+/// `None` for all other samples.
 fn flat_lines(sample: &Sample<'_>) -> Option<Vec<(String, String)>> {
     match sample {
         Sample::Counters(name, _, kinds) => {
@@ -216,7 +218,7 @@ fn flat_lines(sample: &Sample<'_>) -> Option<Vec<(String, String)>> {
 fn default_lines(sample: &Sample<'_>) -> Vec<(String, String)> {
     match sample {
         Sample::Summary(name, detail, summary) => default_summary_lines(name, *detail, *summary),
-        // The key comes before the name.
+        // Apache's default provider formats the members of a metric set as `<key>_<name>`.
         Sample::GaugeSet(name, set) => {
             let set = set.iter();
             set.map(|(key, value)| (format!("{key}_{name}"), value.to_string()))
@@ -267,7 +269,7 @@ fn default_summary_lines(
     lines
 }
 
-/// Names and values as the configured provider spells them, without a prefix.
+/// Returns all metric names and values in the format of the configured provider, without the `zk_` prefix.
 #[must_use]
 pub fn values(context: &ServerContext) -> Vec<(String, String)> {
     let spelled: fn(&Sample<'_>) -> Vec<(String, String)> = match &context.settings.metrics {
@@ -291,7 +293,7 @@ pub fn values(context: &ServerContext) -> Vec<(String, String)> {
         .collect()
 }
 
-/// The metric lines of `mntr`.
+/// Renders the metric lines of the `mntr` command.
 #[must_use]
 pub fn mntr_lines(context: &ServerContext) -> String {
     let mut out = String::with_capacity(16 * 1024);
@@ -302,7 +304,7 @@ pub fn mntr_lines(context: &ServerContext) -> String {
     out
 }
 
-/// A whole number as `Double.toString` of Java prints it: `20.0`, `1.795341026092E9`.
+/// Formats an integer like Java's `Double.toString`: `20.0`, `1.795341026092E9`. Other input is returned unchanged.
 fn with_decimals(number: &str) -> String {
     let digits = number.trim_start_matches('-');
     if !digits.bytes().all(|b| b.is_ascii_digit()) {

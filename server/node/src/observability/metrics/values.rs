@@ -1,4 +1,4 @@
-//! What holds a number: counters, gauges, summaries, sizes.
+//! Lock-free metric primitives: counters, gauges, summaries and size statistics.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -6,44 +6,44 @@ use std::time::Duration;
 use super::quantiles::Quantiles;
 use crate::clock::ms;
 
-/// A count that only grows.
+/// An atomic counter that only increases, unless it is reset.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds one.
+    /// Increments the counter by one.
     pub fn inc(&self) {
         self.add(1);
     }
 
-    /// Adds `n`.
+    /// Increments the counter by `n`.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Relaxed);
     }
 
-    /// The count.
+    /// Returns the current count.
     #[must_use]
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }
 
-    /// Begins at zero again.
+    /// Resets the counter to zero.
     pub fn reset(&self) {
         self.0.store(0, Relaxed);
     }
 }
 
-/// The kinds of something that is counted.
+/// An enum whose variants are the values of a metric label.
 pub trait Kind: Copy + PartialEq + 'static {
-    /// The label that tells them apart.
+    /// The name of the metric label.
     const LABEL: &'static str;
-    /// All of them.
+    /// All values of the label, in export order.
     const ALL: &'static [Self];
-    /// Its value of the label.
+    /// Returns this variant's label value.
     fn name(self) -> &'static str;
 }
 
-/// A counter for each kind of something.
+/// A counter family with one counter for each value of the label `K`.
 #[derive(Debug)]
 pub struct ByKind<K>(Vec<(K, Counter)>);
 
@@ -55,30 +55,30 @@ impl<K: Kind> Default for ByKind<K> {
 }
 
 impl<K: Kind> ByKind<K> {
-    /// Counts one of a kind.
+    /// Increments the counter for the label value `kind`.
     pub fn count(&self, kind: K) {
         if let Some((_, counter)) = self.0.iter().find(|(k, _)| *k == kind) {
             counter.inc();
         }
     }
 
-    /// All of them, by their names.
+    /// Iterates over the label values and their counters.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &Counter)> {
         self.0.iter().map(|(kind, counter)| (kind.name(), counter))
     }
 }
 
-/// The last, the smallest and the largest size.
+/// Tracks the last, minimum and maximum of a series of sizes.
 #[derive(Debug, Default)]
 pub struct Sizes {
-    /// All one more than they are; 0: none yet.
+    /// The last size plus one, so that 0 means "no observation yet". `min` and `max` use the same encoding.
     last: AtomicU64,
     min: AtomicU64,
     max: AtomicU64,
 }
 
 impl Sizes {
-    /// Observes a size; by one thread at a time, or the smallest may be missed.
+    /// Records a size. Concurrent calls are safe, but can lose an update of the minimum.
     pub fn observe(&self, size: u64) {
         let shifted = size.saturating_add(1);
         self.last.store(shifted, Relaxed);
@@ -91,14 +91,14 @@ impl Sizes {
         }
     }
 
-    /// Last, smallest and largest; -1 before the first.
+    /// Returns `[last, min, max]`. Each is -1 before the first observation.
     #[must_use]
     pub fn values(&self) -> [i64; 3] {
         [&self.last, &self.min, &self.max]
             .map(|n| i64::try_from(n.load(Relaxed)).unwrap_or(i64::MAX) - 1)
     }
 
-    /// Begins again.
+    /// Discards all observations.
     pub fn reset(&self) {
         for n in [&self.last, &self.min, &self.max] {
             n.store(0, Relaxed);
@@ -106,24 +106,24 @@ impl Sizes {
     }
 }
 
-/// A number that goes up and down.
+/// An atomic gauge: a value that can increase and decrease.
 #[derive(Debug, Default)]
 pub struct Gauge(AtomicU64);
 
 impl Gauge {
-    /// Sets it.
+    /// Sets the gauge to `n`.
     pub fn set(&self, n: u64) {
         self.0.store(n, Relaxed);
     }
 
-    /// Its value.
+    /// Returns the gauge's current value.
     #[must_use]
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }
 }
 
-/// What one thread has observed, before it is added to a [`Summary`].
+/// A non-atomic aggregate of one thread's observations, to be merged into a [`Summary`].
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Totals {
     pub(super) count: u64,
@@ -134,7 +134,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// `count` values of which only the sum is known.
+    /// Creates totals for `count` values of which only the sum is known. The mean stands in for min, max and last.
     pub(super) fn with_sum(sum: u64, count: u64) -> Self {
         Self {
             sum,
@@ -142,7 +142,7 @@ impl Totals {
         }
     }
 
-    /// One value, `count` times.
+    /// Creates totals for `count` observations of the same `value`.
     pub(super) fn of(value: u64, count: u64) -> Self {
         Self {
             count,
@@ -166,7 +166,7 @@ impl Totals {
     }
 }
 
-/// Number, sum and extremes of what was observed.
+/// A lock-free summary of observed values: count, sum, minimum, maximum and approximate quantiles.
 #[derive(Debug)]
 pub struct Summary {
     sum: AtomicU64,
@@ -187,13 +187,13 @@ impl Default for Summary {
 }
 
 impl Summary {
-    /// Observes a value.
+    /// Records one value.
     pub fn observe(&self, value: u64) {
         self.note(value, value, value);
         self.quantiles.observe(value, 1);
     }
 
-    /// Observes many values; for the quantiles, all are their mean.
+    /// Merges a batch of observations. The quantiles treat each value in the batch as the batch's mean.
     pub(super) fn add(&self, totals: &Totals) {
         if let Some(mean) = totals.sum.checked_div(totals.count) {
             self.note(totals.sum, totals.min, totals.max);
@@ -201,7 +201,8 @@ impl Summary {
         }
     }
 
-    /// Most values are 0 ms and no extreme, and reading an atomic is much cheaper than changing it.
+    /// Updates the sum, minimum and maximum. Skips needless writes, because most values are 0 ms and no new extreme,
+    /// and an atomic load is much cheaper than an atomic update.
     fn note(&self, sum: u64, min: u64, max: u64) {
         if sum > 0 {
             self.sum.fetch_add(sum, Relaxed);
@@ -214,13 +215,13 @@ impl Summary {
         }
     }
 
-    /// The value below which `per_mille` of a thousand are, about; 0 before the first.
+    /// Returns the approximate quantile at `per_mille` (500 is the median), or 0 before the first observation.
     #[must_use]
     pub fn quantile(&self, per_mille: u64) -> u64 {
         self.quantiles.at(per_mille)
     }
 
-    /// Begins again.
+    /// Discards all observations.
     pub fn reset(&self) {
         self.sum.store(0, Relaxed);
         self.min.store(u64::MAX, Relaxed);
@@ -228,24 +229,24 @@ impl Summary {
         self.quantiles.reset();
     }
 
-    /// Observes a duration, in ms.
+    /// Records a duration in whole milliseconds.
     pub fn observe_ms(&self, took: Duration) {
         self.observe(ms(took));
     }
 
-    /// How many were observed.
+    /// Returns the number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.quantiles.count()
     }
 
-    /// Their sum.
+    /// Returns the sum of all observed values.
     #[must_use]
     pub fn sum(&self) -> u64 {
         self.sum.load(Relaxed)
     }
 
-    /// The smallest; 0 before the first.
+    /// Returns the smallest observed value, or 0 before the first observation.
     #[must_use]
     pub fn min(&self) -> u64 {
         Some(self.min.load(Relaxed))
@@ -253,13 +254,13 @@ impl Summary {
             .unwrap_or(0)
     }
 
-    /// The largest; 0 before the first.
+    /// Returns the largest observed value, or 0 before the first observation.
     #[must_use]
     pub fn max(&self) -> u64 {
         self.max.load(Relaxed)
     }
 
-    /// Mean with at most four decimals and at least one, as Apache prints it.
+    /// Formats the mean with one to four decimal places, as Apache does.
     #[must_use]
     pub fn mean_text(&self) -> String {
         let (count, sum) = (u128::from(self.count()), u128::from(self.sum()));
@@ -274,7 +275,7 @@ impl Summary {
     }
 }
 
-/// Millionths as a decimal number with at most six places and at least one.
+/// Formats a number of millionths as a decimal with one to six places: 20000 becomes `0.02`.
 pub(super) fn ratio_text(millionths: u64) -> String {
     let text = format!("{}.{:06}", millionths / 1_000_000, millionths % 1_000_000);
     let short = text.trim_end_matches('0');
@@ -285,12 +286,12 @@ pub(super) fn ratio_text(millionths: u64) -> String {
     }
 }
 
-/// How long something was missing in all.
+/// Accumulates the total duration of outages, such as periods without a leader.
 #[derive(Debug)]
 pub struct Absence {
-    /// ms of the times that are over.
+    /// Total duration of the finished outages, in ms.
     over_ms: AtomicU64,
-    /// Begin of the present one, ms since the process began; [`u64::MAX`]: it is there.
+    /// Start of the current outage, in ms since process start; [`u64::MAX`] if there is no outage.
     since_ms: AtomicU64,
 }
 
@@ -304,15 +305,15 @@ impl Default for Absence {
 }
 
 impl Absence {
-    /// It is missing from now on, if it was not before.
+    /// Starts an outage at `now_ms`, unless one is already in progress.
     pub fn begin(&self, now_ms: u64) {
         if self.since_ms.load(Relaxed) == u64::MAX {
             self.since_ms.store(now_ms, Relaxed);
         }
     }
 
-    /// It is there again; returns for how long it was missing, ms; `None`: it was not. One thread calls
-    /// this and [`Absence::begin`].
+    /// Ends the current outage and returns its duration in ms, or `None` if there is none. Must not run concurrently
+    /// with itself or with [`Self::begin`].
     pub fn end(&self, now_ms: u64) -> Option<u64> {
         let since = self.since_ms.load(Relaxed);
         if since == u64::MAX {
@@ -324,7 +325,7 @@ impl Absence {
         Some(took)
     }
 
-    /// ms until now.
+    /// Returns the total outage time up to `now_ms`, including the current outage, in ms.
     #[must_use]
     pub fn total_ms(&self, now_ms: u64) -> u64 {
         let since = self.since_ms.load(Relaxed).min(now_ms);

@@ -1,4 +1,4 @@
-//! What is known of a request that is traced.
+//! The data that is collected for a traced request.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,23 +9,23 @@ use zk_wire::client::{ErrorCode, OpCode};
 use super::writes::WriteTimes;
 use crate::net::client_port::Client;
 
-/// A request under way. Times are since the start of the process.
+/// A traced request that is in flight. Times are relative to process start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Traced {
-    /// What it wants; `None`: something that there is not.
+    /// The request's operation, or `None` if it is unimplemented or the request was throttled.
     pub operation: Option<OpCode>,
-    /// The node that it is about.
+    /// The znode path of the request, if it has one.
     pub path: Option<String>,
-    /// The client's number.
+    /// The request id that the client assigned.
     pub xid: i32,
-    /// When it had come in.
+    /// The time at which the request was received.
     pub came: Duration,
-    /// When no limit held it back any more.
+    /// The time at which the request had passed all throttles and limits.
     pub admitted: Duration,
 }
 
 impl Traced {
-    /// One that comes in now.
+    /// Starts the trace record for a request received at `now`.
     #[must_use]
     pub fn new(frame: &ClientFrame, now: Duration) -> Self {
         let (operation, path) = match frame {
@@ -45,27 +45,27 @@ impl Traced {
     }
 }
 
-/// A request whose reply leaves.
+/// A traced request together with the details of its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answered {
-    /// What is known from before.
+    /// The data recorded while the request was in flight.
     pub asked: Traced,
-    /// The session that sent it.
+    /// Id of the session that sent the request.
     pub session: Option<i64>,
-    /// From where.
+    /// Socket address of the client.
     pub address: SocketAddr,
-    /// When, since the start of the process.
+    /// The time at which the reply was sent, relative to process start.
     pub at: Duration,
-    /// zxid of the reply.
+    /// The zxid in the reply header.
     pub zxid: i64,
-    /// Why it failed, by its number; 0: it did not.
+    /// The ZooKeeper error code of the reply; 0 for success.
     pub error: i32,
-    /// Of a write: its way through the log.
+    /// For a write, the times at which its transaction was logged, durable and applied.
     pub write: Option<WriteTimes>,
 }
 
 impl Answered {
-    /// The reply `frame` leaves for `client`.
+    /// Completes a traced request with the reply `frame` that is sent to `client` at time `at`.
     #[must_use]
     pub fn new(asked: Traced, client: &Client, frame: &[u8], at: Duration) -> Self {
         let (zxid, error) = outcome(frame).unwrap_or_default();
@@ -80,7 +80,7 @@ impl Answered {
         }
     }
 
-    /// Name of the error; the number of one without a name.
+    /// Returns the name of the reply's error, or its number if the code is unknown. Returns `None` on success.
     #[must_use]
     pub fn error_name(&self) -> Option<String> {
         let name = || match ErrorCode::from_wire(self.error) {
@@ -91,7 +91,7 @@ impl Answered {
     }
 }
 
-/// zxid and error of a reply's frame; `None` where it has none.
+/// Parses the zxid and the error code from a reply header. Returns `None` if the frame is too short.
 fn outcome(frame: &[u8]) -> Option<(i64, i32)> {
     let zxid = frame.get(4..12)?.try_into().ok()?;
     let error = frame.get(12..16)?.try_into().ok()?;

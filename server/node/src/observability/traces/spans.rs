@@ -1,4 +1,4 @@
-//! The spans of a request.
+//! Creates the OpenTelemetry spans of a traced request.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,13 +9,13 @@ use zk_wire::client::OpCode;
 use super::request::Answered;
 use crate::clock::Clock;
 
-/// What holds a request back for less than this is the way through the process, not a limit.
+/// Minimum admission delay that gets a `held` span. A shorter delay is normal processing overhead, not throttling.
 const HELD_MIN: Duration = Duration::from_micros(100);
 
-/// What a request was busy with, from when to when.
+/// One stage of a request: span name, start time and end time.
 type Stage = (&'static str, Duration, Duration);
 
-/// Makes the span of the whole request and one for each thing that it waited for.
+/// Creates the root span of a request and a child span for each of its stages.
 pub(super) fn make<T: Tracer>(tracer: &T, clock: Clock, answered: &Answered) {
     let (wall, elapsed) = (SystemTime::now(), clock.elapsed());
     let at = |time: Duration| wall - elapsed.saturating_sub(time);
@@ -46,7 +46,7 @@ fn child<T: Tracer>(
         .end_with_timestamp(to);
 }
 
-/// The operation, as clients name their methods for it: `getData`.
+/// Returns the span name: the operation in lower camel case, like the client API's methods (`getData`).
 fn name(operation: Option<OpCode>) -> String {
     let Some(operation) = operation else {
         return "unknown".to_owned();
@@ -84,8 +84,12 @@ fn attributes(answered: &Answered) -> Vec<KeyValue> {
     known
 }
 
-/// `held` by a limit; `propose`: until it was in the log's queue here, which as learner has the way to the
-/// leader in it; `log`: until this server's disk had it; `commit`: until a quorum had it and it was applied.
+/// Splits a request into the stages that become its child spans:
+/// - `held`: delayed by a throttle or limit.
+/// - `propose`: until the write was queued for this server's log. On a learner, this includes the round trip to the
+///   leader.
+/// - `log`: until the write was durable on this server.
+/// - `commit`: until the write was committed and applied.
 fn stages(answered: &Answered) -> Vec<Stage> {
     let asked = &answered.asked;
     let mut stages = Vec::new();

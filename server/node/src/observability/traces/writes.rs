@@ -1,4 +1,4 @@
-//! When the last writes were logged, durable and applied.
+//! Tracks when recent writes were logged, durable and applied, for request traces.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,17 +6,18 @@ use std::time::Duration;
 use zk_core::DiskSeq;
 use zk_wire::Zxid;
 
-/// Writes that are remembered: more than may be under way.
+/// Maximum number of tracked writes, chosen to exceed the number that can be in flight.
 const REMEMBERED: usize = 65_536;
 
-/// The way of a write through the log of this server. Times are since the start of the process.
+/// The timestamps of one write on this server, relative to process start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WriteTimes {
-    /// It went to the log: as leader when it was proposed, as learner when the proposal came.
+    /// The time at which the write was queued for the log: when the leader proposed it, or a learner received the
+    /// proposal.
     pub logged: Duration,
-    /// This server's disk had it; `None`: not yet.
+    /// The time at which the write became durable on this server, or `None` if it is not durable yet.
     pub durable: Option<Duration>,
-    /// A quorum had it, and it was applied; `None`: only now.
+    /// The time at which the committed write was applied, or `None` if that is not recorded yet.
     pub applied: Option<Duration>,
 }
 
@@ -27,14 +28,14 @@ struct Write {
     times: WriteTimes,
 }
 
-/// The writes under way, oldest first.
+/// The timestamps of the writes in flight, in zxid order.
 #[derive(Debug, Default)]
 pub struct Writes(VecDeque<Write>);
 
 impl Writes {
-    /// One goes to the log.
+    /// Starts tracking a write that was queued for the log.
     pub fn logged(&mut self, zxid: Zxid, seq: DiskSeq, now: Duration) {
-        // What was logged under an earlier leader and comes anew has its later place.
+        // A new leader can resend or replace transactions of an earlier one. Drop the old entries to keep zxid order.
         while self.0.back().is_some_and(|last| last.zxid >= zxid) {
             self.0.pop_back();
         }
@@ -52,7 +53,7 @@ impl Writes {
         });
     }
 
-    /// The disk has done everything up to `through`.
+    /// Marks all writes up to the disk operation `through` as durable.
     pub fn durable(&mut self, through: DiskSeq, now: Duration) {
         let not_yet = |write: &&mut Write| write.times.durable.is_none();
         let done = self.0.iter_mut().rev();
@@ -64,20 +65,20 @@ impl Writes {
         }
     }
 
-    /// One is applied.
+    /// Marks the write with this zxid as applied.
     pub fn applied(&mut self, zxid: Zxid, now: Duration) {
         if let Some(write) = self.find(zxid).and_then(|at| self.0.get_mut(at)) {
             write.times.applied = Some(now);
         }
     }
 
-    /// What is known of one.
+    /// Returns the timestamps of the write with this zxid, if it is still tracked.
     #[must_use]
     pub fn of(&self, zxid: Zxid) -> Option<WriteTimes> {
         Some(self.0.get(self.find(zxid)?)?.times)
     }
 
-    /// Forgets what was applied: its reply has left.
+    /// Drops the applied writes at the front of the queue, whose replies have already been sent.
     pub fn forget_applied(&mut self) {
         while self
             .0

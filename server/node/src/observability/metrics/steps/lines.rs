@@ -1,4 +1,4 @@
-//! Requests that the core took and has not answered: one line for each connection, as the core has them.
+//! Tracks unanswered requests for the metrics, in one FIFO queue per connection that mirrors the core's queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,22 +7,22 @@ use foldhash::HashMap;
 use zk_core::{ClientFrame, ConnId};
 use zk_wire::client::OpCode;
 
-/// A line that had more room than this gives it back when it is empty.
+/// A connection's queue frees its buffer on becoming empty if its capacity exceeds this many requests.
 const KEPT_LEN: usize = 16;
 
-/// What a request waits for.
+/// Classifies a request by what it has to wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Asks {
-    /// What was asked before it on its connection.
+    /// A request that waits only for earlier requests on its connection.
     Read,
-    /// The leader.
+    /// A request that waits for the leader: a write, a `sync` or a connect request.
     Write,
-    /// The same, as its last request.
+    /// A `closeSession` request, which waits for the leader and is the last request on its connection.
     Close,
 }
 
 impl Asks {
-    /// What a frame asks for.
+    /// Classifies the request in `frame`.
     pub(super) fn by(frame: &ClientFrame) -> Self {
         let op = match frame {
             ClientFrame::Request { request, .. } => request.op(),
@@ -48,26 +48,26 @@ struct Waits {
     since: Duration,
 }
 
-/// A request that is answered.
+/// Measurements of a request, taken when it is answered.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answered {
     pub(super) asks: Asks,
-    /// Since the core took it.
+    /// Time from when the core received the request until the reply.
     pub(super) took: Duration,
-    /// Requests in its line, itself included.
+    /// Number of pending requests on the connection, including the one being answered.
     pub(super) line_len: u64,
-    /// Lines that were not empty.
+    /// Number of connections that had pending requests.
     pub(super) lines: u64,
 }
 
-/// All lines.
+/// The unanswered requests of all client connections.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     of: HashMap<ConnId, VecDeque<Waits>>,
     busy: u64,
-    /// Reads in all of them.
+    /// Number of pending reads on all connections.
     pub(super) reads: u64,
-    /// Everything else.
+    /// Number of pending requests other than reads on all connections.
     pub(super) writes: u64,
 }
 
@@ -79,7 +79,7 @@ impl Lines {
         }
     }
 
-    /// The core takes a request.
+    /// Appends a request that the core has received to the queue of `conn`.
     pub(super) fn taken(&mut self, conn: ConnId, asks: Asks, now: Duration) {
         let line = self.of.entry(conn).or_default();
         self.busy += u64::from(line.is_empty());
@@ -87,12 +87,12 @@ impl Lines {
         *self.count(asks) += 1;
     }
 
-    /// Requests of a connection.
+    /// Returns the number of pending requests on `conn`.
     pub(super) fn len(&self, conn: ConnId) -> u64 {
         self.of.get(&conn).map_or(0, |line| line.len() as u64)
     }
 
-    /// The oldest request of a connection is answered.
+    /// Removes the oldest pending request of `conn` and returns its measurements, or `None` if none is pending.
     pub(super) fn answered(&mut self, conn: ConnId, now: Duration) -> Option<Answered> {
         let line = self.of.get_mut(&conn)?;
         let line_len = line.len() as u64;
@@ -113,7 +113,8 @@ impl Lines {
         })
     }
 
-    /// A connection is gone; gives the requests that nobody hears the answers of.
+    /// Removes the queue of a closed connection. Returns the number of its unanswered requests, excluding
+    /// `closeSession`.
     pub(super) fn closed(&mut self, conn: ConnId) -> u64 {
         let line = self.of.remove(&conn).unwrap_or_default();
         self.busy -= u64::from(!line.is_empty());
