@@ -1,8 +1,9 @@
-//! Inspects a ZooKeeper installation in a StatefulSet before a migration: its settings, storage, owner, Services and network
-//! policies. `kubectl quorate migrate plan` prints the results, and the operator blocks the switch by them.
+//! Preflight checks for migrating a ZooKeeper StatefulSet to Quorate. They inspect its settings, storage, owners,
+//! Services and NetworkPolicies. `kubectl quorate migrate plan` prints the results, and the operator does not start the
+//! switchover while a blocker remains.
 //!
-//! This crate does no IO. It reads no Secrets, and reports only the values of a fixed list of settings, because the
-//! author of a `ZkEnsemble` sees them in its status.
+//! This crate does no IO. It reads no Secrets and reports only the values of a fixed list of settings, because the
+//! author of a `ZkEnsemble` can read them in its status.
 
 mod network;
 mod owner;
@@ -29,42 +30,42 @@ pub use self::storage::Location;
 /// The port on which a leader accepts its followers.
 const QUORUM_PORT: i32 = 2888;
 
-/// The ports between servers.
+/// The ports for server-to-server traffic: quorum and leader election.
 const PEER_PORTS: [i32; 2] = [QUORUM_PORT, 3888];
 
-/// The most ConfigMaps of a pod that are read.
+/// Maximum number of ConfigMap references that are followed from the old pod template.
 const CONFIG_MAPS_MAX: usize = 8;
 
-/// The objects of a running installation.
+/// The Kubernetes objects of the ZooKeeper installation that is to be migrated.
 #[derive(Clone, Debug, Default)]
 pub struct Installation {
-    /// The StatefulSet of the servers.
+    /// The StatefulSet that runs the old ZooKeeper servers.
     pub set: StatefulSet,
-    /// The ConfigMaps that [`config_map_names`] lists.
+    /// The ConfigMaps that the old servers use, as listed by [`config_map_names`].
     pub config_maps: Vec<ConfigMap>,
     /// All NetworkPolicies of the namespace.
     pub policies: Vec<NetworkPolicy>,
-    /// The Services that [`services_of`] finds.
+    /// The Services that select the old pods, as found by [`services_of`].
     pub services: Vec<Service>,
-    /// A server's answer to `conf`.
+    /// The response of one old server to the four-letter word `conf`, if available.
     pub conf: Option<String>,
 }
 
-/// The `ZkEnsemble` that is to replace the installation.
+/// The `ZkEnsemble` that will replace the old installation.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
-    /// The labels of its pods.
+    /// The labels of the new ensemble's pods.
     pub labels: &'a BTreeMap<String, String>,
-    /// Its `spec.config`.
+    /// The new ensemble's `spec.config`.
     pub config: &'a BTreeMap<String, String>,
 }
 
-/// A reason not to begin the switch.
+/// A problem that prevents the migration from switching over to the new servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocker {
-    /// The cause and the remedy.
+    /// User-facing message with the cause and the remedy.
     pub text: String,
-    /// The entry of `spec.migration.acceptRisks` that overrides this blocker, if any does.
+    /// The entry of `spec.migration.acceptRisks` that overrides this blocker; `None` if it cannot be overridden.
     pub risk: Option<Risk>,
 }
 
@@ -80,7 +81,7 @@ fn pod_spec(set: &StatefulSet) -> Option<&PodSpec> {
     set.spec.as_ref()?.template.spec.as_ref()
 }
 
-/// The container that runs ZooKeeper. Sidecars may come before it.
+/// Finds the container that runs ZooKeeper among possible sidecars: by quorum port, then by name, else the first one.
 pub fn server_container(set: &StatefulSet) -> Option<&Container> {
     let containers = &pod_spec(set)?.containers;
     let has_quorum_port = |container: &&Container| {
@@ -92,7 +93,7 @@ pub fn server_container(set: &StatefulSet) -> Option<&Container> {
     by_port.or_else(by_name).or(containers.first())
 }
 
-/// The ConfigMaps from which the servers get files or environment variables.
+/// Returns the names of the ConfigMaps that the ZooKeeper container mounts or reads environment variables from.
 pub fn config_map_names(set: &StatefulSet) -> BTreeSet<String> {
     let names = server_container(set).into_iter().flat_map(|container| {
         let values = container.env.iter().flatten();
@@ -107,7 +108,7 @@ pub fn config_map_names(set: &StatefulSet) -> BTreeSet<String> {
 }
 
 impl Installation {
-    /// The reasons not to begin the switch to `target`.
+    /// Returns the problems that prevent a switchover from this installation to `target`.
     pub fn blockers(&self, target: Target<'_>) -> Vec<Blocker> {
         let (name, settings) = (self.set.name_any(), self.settings());
         let mut blockers = Vec::new();

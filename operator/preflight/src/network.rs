@@ -1,7 +1,7 @@
-//! Whether NetworkPolicies let the old and the new servers reach each other.
+//! Evaluates whether NetworkPolicies let the old and the new servers reach each other during a migration.
 //!
-//! A peer that cannot be evaluated here, such as an address range, counts as allowed. If it is not, the new servers do
-//! not get in sync, which also blocks the switch.
+//! A policy peer that cannot be evaluated here, such as an `ipBlock`, is assumed to allow the traffic. If it does not,
+//! the new servers never get in sync, which also blocks the switchover.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::{Installation, PEER_PORTS};
 
-/// The label with a namespace's name.
+/// The label that Kubernetes sets to the name of each namespace.
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 type Labels = BTreeMap<String, String>;
@@ -40,7 +40,7 @@ fn selects(selector: Option<&LabelSelector>, labels: &Labels) -> bool {
     selector.is_none_or(|selector| selector.matches(labels))
 }
 
-/// A rule's list restricts nothing if it is missing or empty.
+/// Whether any entry matches. As in a NetworkPolicy rule, a missing or empty list matches everything.
 fn any_or_empty<T>(list: Option<&Vec<T>>, holds: impl Fn(&T) -> bool) -> bool {
     list.is_none_or(|list| list.is_empty() || list.iter().any(holds))
 }
@@ -97,7 +97,8 @@ impl Installation {
         })
     }
 
-    /// A policy that isolates the old pods in this direction, if none lets the new pods through.
+    /// Returns a policy that isolates the old pods in `direction`, unless the policies allow the pods labelled `new` on
+    /// both peer ports.
     fn isolation(&self, direction: Direction, new: &Labels) -> Option<&NetworkPolicy> {
         let old = self.pod_labels();
         let isolating = self.policies.iter().filter(|policy| {
@@ -118,15 +119,15 @@ impl Installation {
             .filter(|_| !PEER_PORTS.into_iter().all(is_open))
     }
 
-    /// The name of a policy that separates the old pods from pods with these labels.
+    /// Returns the name of a NetworkPolicy that blocks peer traffic between the old pods and pods labelled `new`.
     pub(crate) fn blocking_policy(&self, new: &Labels) -> Option<String> {
         let ingress = self.isolation(Direction::Ingress, new);
         let policy = ingress.or_else(|| self.isolation(Direction::Egress, new));
         policy.map(ResourceExt::name_any)
     }
 
-    /// A NetworkPolicy that connects the old pods with those of `ensemble`; `None` if they need none. It names only the
-    /// directions that are blocked, because a policy isolates its pods in each direction that it names.
+    /// Builds a NetworkPolicy that allows peer traffic between the old pods and those of `ensemble`; `None` if nothing
+    /// is blocked. The policy lists only the blocked directions, because listing a direction isolates the pods in it.
     pub fn missing_policy(&self, ensemble: &str, new: &Labels) -> Option<Value> {
         let peers = json!([{"podSelector": {"matchLabels": {ENSEMBLE_LABEL: ensemble}}}]);
         let ports = PEER_PORTS.map(|port| json!({"port": port}));

@@ -1,35 +1,36 @@
-//! The controller or tool that would recreate the old StatefulSet: how to pause it, and how to retire it.
+//! Detects the controllers and deployment tools that would recreate the old StatefulSet, and generates instructions to
+//! pause them during a migration and to decommission them afterwards.
 
 use kube::ResourceExt;
 
 use crate::Installation;
 
-/// A manager of the old StatefulSet.
+/// A controller or deployment tool that manages the old StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// A `ZookeeperCluster` of pravega's operator, which the Solr operator uses too.
+    /// A `ZookeeperCluster` of Pravega's operator, which the Solr operator also uses.
     Pravega(String),
     /// A `ZookeeperCluster` of Stackable's operator.
     Stackable(String),
-    /// An object of another controller: its kind and name.
+    /// An owner reference to any other controller's object: kind and name.
     Controller(String, String),
     /// A Helm release.
     Helm(String),
-    /// An Application of Argo CD, or a HelmRelease or Kustomization of Flux: the tool and the object's name.
+    /// An Argo CD Application, or a Flux HelmRelease or Kustomization: the tool's name and the object's name.
     GitOps(&'static str, String),
 }
 
 const PRAVEGA_KIND: &str = "zookeepercluster.zookeeper.pravega.io";
 const STACKABLE_KIND: &str = "zookeepercluster.zookeeper.stackable.tech";
 
-/// Names go into commands that users paste into a shell.
+/// Returns `text` if it is a plain object name. Names end up in commands that users paste into a shell.
 fn name(text: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     (text.starts_with(char::is_alphanumeric) && text.chars().all(is_plain)).then(|| text.to_owned())
 }
 
 impl Owner {
-    /// Its kind and name.
+    /// Describes the owner for users by kind and name, such as "Helm release zk".
     pub fn title(&self) -> String {
         match self {
             Self::Pravega(name) => format!("ZookeeperCluster {name} of pravega's operator"),
@@ -40,7 +41,7 @@ impl Owner {
         }
     }
 
-    /// How to keep it from changing the StatefulSet and the Services during the switch.
+    /// Returns the instruction that stops this owner from changing the StatefulSet and Services during the switchover.
     pub fn pause(&self, namespace: &str) -> String {
         match self {
             Self::Pravega(_) => "scale the Deployment of pravega's operator to 0".to_owned(),
@@ -54,7 +55,7 @@ impl Owner {
         }
     }
 
-    /// Shell lines that make it give up the old servers, and leave their Services in place.
+    /// Returns the shell commands that detach this owner from the old servers without deleting their Services.
     fn retire(&self, namespace: &str) -> Vec<String> {
         let orphan = |kind: &str, name: &str| {
             format!("kubectl delete {kind} {name} -n {namespace} --cascade=orphan")
@@ -88,7 +89,8 @@ impl Owner {
 }
 
 impl Installation {
-    /// The managers of the StatefulSet, the outermost first.
+    /// Returns the tools and controllers that manage the old StatefulSet, outermost first: GitOps, Helm, then
+    /// controllers.
     pub fn owners(&self) -> Vec<Owner> {
         let (labels, annotations) = (self.set.labels(), self.set.annotations());
         let tracked = annotations.get("argocd.argoproj.io/tracking-id");
@@ -117,8 +119,8 @@ impl Installation {
         gitops.chain(release).chain(controllers).collect()
     }
 
-    /// Shell lines that retire the installation after the migration has finished. The owners go first: one that
-    /// outlives the volumes would create an empty ensemble under the old names.
+    /// Returns the shell commands that decommission the old installation after the migration. Owners are removed first:
+    /// an owner that outlived the volumes would recreate an empty ensemble under the old names.
     pub fn retirement(&self, servers: usize, services: &[String]) -> Vec<String> {
         let (set, namespace) = (
             self.set.name_any(),

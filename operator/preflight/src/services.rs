@@ -1,4 +1,4 @@
-//! The Services that route to the old servers.
+//! Finds and checks the Services that route to the old ZooKeeper servers.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,14 @@ use quorate_crd::Risk;
 
 use crate::{Blocker, Installation, PEER_PORTS};
 
-/// Labels by which Kubernetes tells the pods of a StatefulSet apart.
+/// Labels that the StatefulSet controller sets to a different value on each pod.
 const LABELS_OF_ONE_POD: [&str; 2] = [
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",
 ];
 
-/// The template with the labels that its pods got later. Stackable's Service for clients selects by such a label.
+/// Returns `template` plus the labels that were added to `pods` after creation. Stackable's client Service selects by
+/// such a label.
 pub fn with_labels_of(template: &PodTemplateSpec, pods: &[Pod]) -> PodTemplateSpec {
     let added = pods.iter().flat_map(|pod| pod.labels().clone());
     let added = added.filter(|(key, _)| !LABELS_OF_ONE_POD.contains(&key.as_str()));
@@ -27,7 +28,7 @@ pub fn with_labels_of(template: &PodTemplateSpec, pods: &[Pod]) -> PodTemplateSp
     template
 }
 
-/// Whether the Service selects the pods of the template.
+/// Whether the Service's selector matches the labels of the pod template. An empty selector matches nothing.
 pub fn selects(service: &Service, template: &PodTemplateSpec) -> bool {
     let selector = service.spec.as_ref().and_then(|s| s.selector.as_ref());
     let labels = template.metadata.as_ref().and_then(|m| m.labels.as_ref());
@@ -37,7 +38,8 @@ pub fn selects(service: &Service, template: &PodTemplateSpec) -> bool {
     })
 }
 
-/// Those of `services` that select the pods of a StatefulSet. `pods` are some of them.
+/// Returns the `services` that select the pods of `set`. `pods` is a sample of those pods, for labels that the template
+/// lacks.
 pub fn services_of(set: &StatefulSet, pods: &[Pod], services: &[Service]) -> Vec<Service> {
     let Some(spec) = &set.spec else {
         return Vec::new();
@@ -47,7 +49,7 @@ pub fn services_of(set: &StatefulSet, pods: &[Pod], services: &[Service]) -> Vec
     selecting.cloned().collect()
 }
 
-/// Whether the cluster IP of a Service sends clients to pods that are not ready.
+/// Whether the Service load-balances client connections over pods that are not ready.
 fn balances_over_unready_pods(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| {
         let mut ports = spec.ports.iter().flatten();
@@ -58,8 +60,9 @@ fn balances_over_unready_pods(service: &Service) -> bool {
 }
 
 impl Installation {
-    /// Kubernetes keeps a stopped pod in such a Service until the pod object is gone, which is after its address is. A
-    /// client that connects in between gets no answer, and one with a single address waits for its whole session timeout.
+    /// Returns a blocker for each client Service with `publishNotReadyAddresses`. Such a Service keeps a stopped pod as
+    /// an endpoint until the pod object is deleted, which is after its IP is gone. A client that connects in between
+    /// gets no response, and a client with only one server address waits for its whole session timeout.
     pub(crate) fn unready_endpoints(&self) -> impl Iterator<Item = Blocker> {
         let namespace = self.set.namespace().unwrap_or_default();
         let services = self.services.iter();

@@ -1,4 +1,4 @@
-//! The settings of the old servers that matter in a migration, and how the new ones must compare.
+//! The settings of the old servers that matter in a migration, and the compatibility rules for their new values.
 
 use std::collections::BTreeMap;
 
@@ -6,32 +6,33 @@ use quorate_crd::setting;
 
 use crate::Installation;
 
-/// The key that turns on SASL logins.
+/// The Java property that names the JAAS file and thereby enables SASL authentication.
 pub(crate) const JAAS: &str = "java.security.auth.login.config";
 
-/// The `tickTime` of a `ZkEnsemble` that sets none.
+/// The default `tickTime` of a `ZkEnsemble`.
 const TICK_MS: i64 = 2000;
 
-/// The longest value that is carried over.
+/// Maximum length of a setting value that is copied to the new ensemble.
 const VALUE_LEN_MAX: usize = 256;
 
-/// The requirement on the new value of a setting. Numbers are the defaults of a `ZkEnsemble`.
+/// The constraint on a setting's new value, relative to its old value. The number is the `ZkEnsemble` default.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
     Equal(i64),
     AtLeast(i64),
-    /// Like `AtLeast`, where 0 means no limit.
+    /// The new value must be at least the old one, where 0 means unlimited.
     Limit(i64),
-    /// The default is in ticks.
+    /// The new value must be at least the old one. The default is given as a multiple of `tickTime`.
     AtLeastTicks(i64),
     AtMostTicks(i64),
-    /// It stays on if it was on.
+    /// A flag that must stay enabled if the old servers had it enabled.
     Switch,
-    /// It stays on, and needs files that only the user can provide.
+    /// An authentication setting that must stay enabled. It is not copied: only the user can supply its files or
+    /// secrets.
     Login,
-    /// It is carried over, and may differ.
+    /// A tuning setting that is copied to the new ensemble but may be changed.
     Tuning,
-    /// It describes the installation, and is not carried over.
+    /// A setting that only describes the old installation, such as a port or directory, and is not copied.
     Fact,
 }
 
@@ -78,7 +79,8 @@ fn is_group(key: &str) -> bool {
     id.is_some_and(|id| id.parse::<u64>().is_ok())
 }
 
-/// Reads a number as Java's `Integer.decode` does. A negative one stands for the default.
+/// Parses a decimal or `0x` number, like Java's `Integer.decode`. Returns `None` for a negative one, which means "use
+/// the default".
 fn number(text: &str) -> Option<i64> {
     let text = text.trim();
     let hex = text
@@ -91,25 +93,25 @@ fn is_off(text: &str) -> bool {
     ["false", "no", "-1"].contains(&text.trim().to_ascii_lowercase().as_str())
 }
 
-/// False for a value that a shell would still expand, or that is no value at all.
+/// Whether a value is short plain text that can be copied verbatim, with nothing that a shell would expand.
 fn is_literal(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || " ,*._-".contains(c);
     text.len() <= VALUE_LEN_MAX && text.chars().all(is_plain)
 }
 
-/// The settings of the old servers.
+/// The migration-relevant settings of the old ZooKeeper servers, by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings(BTreeMap<String, String>);
 
 impl Installation {
-    /// Its settings, as far as they can be read.
+    /// Returns the old servers' settings, as far as they can be determined.
     pub fn settings(&self) -> Settings {
         Settings(self.values())
     }
 }
 
 impl Settings {
-    /// The value of a setting.
+    /// Returns the value of `key`, if the old servers set it.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
@@ -119,7 +121,7 @@ impl Settings {
         self.get(key).is_some_and(|value| !is_off(value))
     }
 
-    /// Whether the servers count quorums by groups or weights.
+    /// Whether the old servers use hierarchical quorums (`group.N` or `weight.N`).
     pub fn has_groups(&self) -> bool {
         self.0.keys().any(|key| is_group(key))
     }
@@ -129,10 +131,10 @@ impl Settings {
         rules.filter_map(|(key, rule)| Some((key, rule, self.get(key)?)))
     }
 
-    /// The `spec.config` that keeps the old behaviour.
+    /// Returns the `spec.config` entries that preserve the behaviour of the old servers.
     pub fn carried(&self) -> BTreeMap<String, String> {
         let carried = self.with_rules().filter(|(key, rule, value)| {
-            // Without purging, a volume fills up.
+            // An interval of 0 disables purging. Do not copy it, or the volume would fill up.
             let keeps_all_files = *key == "autopurge.purgeInterval" && *value == "0";
             !matches!(rule, Rule::Login | Rule::Fact)
                 && is_literal(value)
@@ -143,7 +145,7 @@ impl Settings {
         owned.collect()
     }
 
-    /// The settings in which `config` would break the clients of the old servers, each with its remedy.
+    /// Returns a message, with the remedy, for each setting in which `config` would break clients of the old servers.
     pub(crate) fn differences(&self, config: &BTreeMap<String, String>) -> Vec<String> {
         let tick = setting(config, "tickTime")
             .and_then(number)

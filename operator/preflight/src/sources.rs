@@ -12,7 +12,7 @@ use quorate_crd::bare;
 use crate::settings::{JAAS, is_known};
 use crate::{Installation, pod_spec, server_container};
 
-/// The variables of Bitnami's image and of the official one.
+/// Maps environment variables of the Bitnami and official ZooKeeper images to setting keys.
 const VARIABLES: [(&str, &str); 19] = [
     ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
@@ -35,16 +35,17 @@ const VARIABLES: [(&str, &str); 19] = [
     ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
 ];
 
-/// The value that Pulsar's start script passes to the JVM.
+/// The `jute.maxbuffer` that Pulsar's start script passes to the JVM.
 const PULSAR_MAX_BUFFER: &str = "10485760";
 
-/// The most variables of a script that are expanded, and their longest value.
+/// Maximum number of shell variables that are expanded in one script.
 const LITERALS_MAX: usize = 64;
+/// Maximum length of a shell variable's value that is expanded.
 const LITERAL_LEN_MAX: usize = 128;
 
 type Values = BTreeMap<String, String>;
 
-/// The ConfigMaps that the server's container mounts.
+/// Returns the names of the ConfigMaps that the ZooKeeper container mounts.
 pub(crate) fn mounted(set: &StatefulSet) -> impl Iterator<Item = &str> {
     let mounts = server_container(set).and_then(|c| c.volume_mounts.as_ref());
     let volumes = pod_spec(set).and_then(|pod| pod.volumes.as_ref());
@@ -56,7 +57,7 @@ pub(crate) fn mounted(set: &StatefulSet) -> impl Iterator<Item = &str> {
 
 fn insert(values: &mut Values, key: &str, value: &str) {
     let (key, value) = (bare(key.trim()), value.trim());
-    // Apache checks ACLs with any other value, also with `true`.
+    // Apache skips ACL checks only for `skipACL=yes`; any other value, even `true`, means no.
     let value = if key == "skipACL" && value != "yes" {
         "no"
     } else {
@@ -83,14 +84,14 @@ fn expand(script: &str) -> String {
         })
 }
 
-/// Reads a properties file, a script or a list of JVM flags.
+/// Adds the known settings in `text` to `values`. The text may be a properties file, a script or a list of JVM flags.
 fn scan(values: &mut Values, text: &str) {
     let lines = text
         .lines()
         .map(|line| line.trim_matches(['\u{feff}', ' ', '\t']));
     for line in lines.filter(|line| !line.starts_with(['#', '!'])) {
         for part in line.split(['"', '\'', '\\']) {
-            // Only a list of words may contain spaces.
+            // A lone `key=value` may have spaces in its value, as in a list. Otherwise split on whitespace.
             match part.split_once('=') {
                 Some((key, value)) if is_known(bare(key.trim())) && !value.contains('=') => {
                     insert(values, key, value);
@@ -135,7 +136,8 @@ impl Installation {
         variables
     }
 
-    /// All known settings. Later sources win: files, the command, the environment, and the running server.
+    /// Collects the known settings. Later sources override earlier ones: mounted files, command line, environment, and
+    /// the running server's `conf` output.
     pub(crate) fn values(&self) -> Values {
         let mut values = Values::new();
         if let Some(container) = server_container(&self.set) {

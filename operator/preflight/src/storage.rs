@@ -1,4 +1,4 @@
-//! Where the old servers keep their snapshots and transaction logs.
+//! Determines which volumes hold the snapshots and transaction logs of the old servers.
 
 use std::path::Path;
 
@@ -7,33 +7,33 @@ use kube::ResourceExt;
 
 use crate::{Installation, Settings, pod_spec, server_container};
 
-/// Mount paths of Bitnami's image and the official one, each with the default `dataDir` on it.
+/// Pairs of mount path and default `dataDir`, for the Bitnami and official ZooKeeper images.
 const DATA_DEFAULTS: [(&str, &str); 2] = [
     ("/bitnami/zookeeper", "/bitnami/zookeeper/data"),
     ("/data", "/data"),
 ];
 
-/// The default `dataLogDir` of the official image.
+/// The default `dataLogDir` of the official ZooKeeper image.
 const LOG_DEFAULT: &str = "/datalog";
 
-/// The storage of a directory.
+/// The storage that backs a data or log directory of the old servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// A volume from a claim template of the StatefulSet.
     Claim {
-        /// The name of the template.
+        /// The name of the volume claim template.
         template: String,
         /// The directory on the volume, without a leading slash.
         path: String,
     },
     /// Storage that is deleted with the pod.
     Ephemeral,
-    /// Another volume, or a directory that could not be determined.
+    /// Any other kind of volume, or the directory could not be determined.
     Unknown,
 }
 
 impl Installation {
-    /// The claim templates of the StatefulSet.
+    /// Returns the `volumeClaimTemplates` of the old StatefulSet.
     pub fn claim_templates(&self) -> &[PersistentVolumeClaim] {
         let spec = self.set.spec.as_ref();
         let templates = spec.and_then(|spec| spec.volume_claim_templates.as_deref());
@@ -51,7 +51,7 @@ impl Installation {
         mounts.any(|mount| Path::new(&mount.mount_path) == Path::new(path))
     }
 
-    /// The storage of `dataDir`.
+    /// Returns the storage that backs the old servers' `dataDir`.
     pub fn data(&self, settings: &Settings) -> Location {
         let default = DATA_DEFAULTS
             .iter()
@@ -72,7 +72,7 @@ impl Installation {
         }
     }
 
-    /// The storage of `dataLogDir`; `None` if the logs are beside the snapshots.
+    /// Returns the storage that backs `dataLogDir`; `None` if the transaction logs are stored with the snapshots.
     pub fn log(&self, settings: &Settings) -> Option<Location> {
         let default = self.is_mounted(LOG_DEFAULT).then_some(LOG_DEFAULT);
         let location = match settings.get("dataLogDir").or(default)? {
@@ -83,7 +83,7 @@ impl Installation {
     }
 
     fn locate(&self, directory: &str) -> Location {
-        // `conf` names the subdirectory.
+        // The four-letter word `conf` reports directories with `/version-2` appended.
         let directory = Path::new(directory.trim_end_matches("/version-2"));
         let mounts = self.mounts().iter();
         let below = mounts.filter_map(|m| Some((m, directory.strip_prefix(&m.mount_path).ok()?)));
@@ -107,7 +107,7 @@ impl Installation {
     }
 }
 
-/// False also for a path that a shell would still expand.
+/// Whether `directory` is an absolute path with nothing that a shell would expand.
 fn is_absolute(directory: &str) -> bool {
     directory.starts_with('/') && !directory.contains(['$', '`', '\\', ' '])
 }

@@ -1,5 +1,5 @@
-//! From a `ValidatedEnsemble` to the objects that run it. Pure: no clock, no cluster, no defaults
-//! that the API server would have to fill in differently next time.
+//! Builds the desired Kubernetes objects from a `ValidatedEnsemble`. The functions are pure and deterministic: they
+//! read neither the clock nor the cluster, and rely on no API server default that could change between calls.
 
 mod auth;
 mod backup;
@@ -47,55 +47,57 @@ use super::observe::ServerSet;
 use super::validate::ValidatedEnsemble;
 use crate::quantity::Size;
 
-/// Annotation of the StatefulSet with the fingerprint of the pod template that was asked for.
+/// StatefulSet annotation with the fingerprint of the pod template as the operator built it.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
 
-/// Owner of the fields that the operator writes.
+/// The operator's field manager name for server-side apply.
 pub(crate) const FIELD_MANAGER: &str = "quorate-operator";
 
-/// All objects of one ensemble.
+/// The desired Kubernetes objects of one ensemble.
 #[derive(Clone, Debug)]
 pub struct Resources {
-    /// `zoo.cfg`.
+    /// The ConfigMap that holds `zoo.cfg`.
     pub config: ConfigMap,
-    /// The headless Service: a DNS name per pod, ready or not.
+    /// The headless Service that gives each pod a DNS name, whether or not it is ready.
     pub peers: Service,
     /// The Service that clients connect to.
     pub client: Service,
-    /// Keeps drains from taking two voters at once; absent for a single voter, which it would pin.
+    /// Prevents drains from evicting two voters at once. `None` for a single voter, where it would block drains
+    /// forever.
     pub disruption_budget: Option<PodDisruptionBudget>,
-    /// Keeps others from the ports that are not for them, where that is wanted.
+    /// Restricts ingress to the servers' ports; `None` unless `spec.networkPolicy` is enabled.
     pub network_policy: Option<NetworkPolicy>,
-    /// The voters.
+    /// The StatefulSet of the voters.
     pub voters: StatefulSet,
-    /// Keeps drains from taking all observers at once.
+    /// Prevents drains from evicting all observers at once.
     pub observer_budget: Option<PodDisruptionBudget>,
-    /// The Services that clients of a zone connect to.
+    /// One client Service per zone, routing to that zone's observers.
     pub zones: Vec<Service>,
-    /// The Services of the listeners.
+    /// One Service per entry of `spec.listeners`.
     pub listeners: Vec<Service>,
-    /// The observers of each zone.
+    /// One StatefulSet of observers per zone.
     pub observers: Vec<StatefulSet>,
-    /// The server whose files are backed up, where that is wanted. It has no budget: one for a single pod would block
-    /// drains for ever.
+    /// The StatefulSet of the backup observer, if backups are enabled. It has no PodDisruptionBudget, because a budget
+    /// for a single pod would block drains forever.
     pub backup: Option<StatefulSet>,
-    /// The new servers in the Services of an ensemble that is migrated. They follow from the pods, not from the spec.
+    /// EndpointSlices that add the new servers to the Services of a migrated ensemble. They depend on the observed
+    /// pods, so `build` leaves this empty.
     pub old_services: Vec<EndpointSlice>,
 }
 
-/// What the StatefulSet of the voters says about their volumes.
+/// The volume sizes and retention policy that go into a StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Claims {
-    /// The size of those that it makes. It cannot be changed in a StatefulSet that is there.
+    /// Size in the claim template of the data volume. Immutable once the StatefulSet exists.
     pub size: Quantity,
-    /// The same for the separate log volumes.
+    /// Size in the claim template of the separate transaction log volume, if there is one.
     pub log_size: Option<Quantity>,
-    /// What becomes of all of them when it is deleted.
+    /// Whether the claims are retained or deleted when the StatefulSet is deleted.
     pub when_deleted: Retention,
 }
 
 impl Claims {
-    /// As the spec has it.
+    /// Takes the volume sizes and the retention policy from the spec.
     pub fn wanted(ensemble: &ValidatedEnsemble) -> Self {
         Self {
             size: ensemble.storage.size.quantity().clone(),
@@ -104,7 +106,8 @@ impl Claims {
         }
     }
 
-    /// With the sizes of an existing StatefulSet, which are immutable.
+    /// Takes the volume sizes from the existing StatefulSet, where they are immutable, and everything else from the
+    /// spec.
     pub fn of_set(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>) -> Self {
         let wanted = Self::wanted(ensemble);
         let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
@@ -116,13 +119,13 @@ impl Claims {
     }
 }
 
-/// The settings in the templates of pods, by the name of their StatefulSet. Those that servers take while
-/// they run change no template, so that the config hash stays when they change; see `plan/settings.rs`.
+/// The config hash of each StatefulSet's pod template: the revision of the runtime settings that it was created with.
+/// The hash stays pinned while servers reload those settings, so that no pod restarts; see `plan/settings.rs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigHashes {
-    /// The config hashes themselves.
+    /// The pinned config hash of each pod template, by StatefulSet name.
     pub config_hashes: BTreeMap<String, String>,
-    /// With which settings there are pods.
+    /// Per-setting hashes for the templates that running pods were created from, by StatefulSet name.
     pub known: BTreeMap<String, KnownSettings>,
 }
 
@@ -136,7 +139,7 @@ impl From<BTreeMap<String, String>> for ConfigHashes {
 }
 
 impl ConfigHashes {
-    /// That of these servers: where nothing else is known, the one of today.
+    /// Returns the pinned config hash of this group's StatefulSet, or else the hash of the current settings.
     fn of(&self, ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> String {
         let known = self.config_hashes.get(&servers.set_name(ensemble));
         known
@@ -145,8 +148,8 @@ impl ConfigHashes {
     }
 }
 
-/// Builds every object of the ensemble: with these members, and `voter_replicas` pods of voters, whose
-/// StatefulSet has these claims; the templates have these config hashes, and servers are given these zones.
+/// Builds all desired objects of the ensemble. `members` and `zones` go into `zoo.cfg`, `voter_replicas` and `claims`
+/// into the voters' StatefulSet, and `config_hashes` into the pod templates.
 pub fn build(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
@@ -197,7 +200,7 @@ pub fn build(
         old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
             let (config_hash, known) = known_of(Servers::Backup);
-            // Its data is a copy.
+            // The backup observer holds only a copy of the data, so its volumes need not be retained.
             let claims = Claims {
                 when_deleted: Retention::Delete,
                 ..Claims::wanted(ensemble)
@@ -212,12 +215,12 @@ pub fn build(
     }
 }
 
-/// Returns the fingerprint of an object.
+/// Returns a stable hash of the object's JSON serialization.
 pub(super) fn fingerprint_of(object: &impl serde::Serialize) -> String {
     fingerprint::of_json(object)
 }
 
-/// Returns the fingerprint of the pod template that `ensemble` asks for, for these servers.
+/// Returns the fingerprint of the desired pod template of a server group.
 pub fn template_fingerprint(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
@@ -227,8 +230,8 @@ pub fn template_fingerprint(
     fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &config_hash))
 }
 
-/// The chart's default images are named after `quorate.dev`. This project does not control that host, so such an image
-/// must be on the node already.
+/// Returns the `imagePullPolicy` for `image`. The chart's default images are named `quorate.dev/...`, a host that this
+/// project does not control, so they are never pulled and must already be on the node.
 fn pull_policy(image: &str) -> &'static str {
     match image.starts_with("quorate.dev/") {
         true => "Never",

@@ -1,13 +1,13 @@
-//! Certificates of an ensemble with TLS: an authority and a certificate of its own, one that an issuer of
-//! cert-manager signs, or that of a Secret that somebody else keeps.
+//! Manages an ensemble's TLS certificate. It is issued by the operator from a per-ensemble CA, issued by cert-manager,
+//! or provided by the user in a Secret.
 //!
 //! ```text
-//!   secrets (look) --> read --> decide, condition --> issue --> secrets (write)
-//!                               pure, `now` given   random
+//!   secrets (fetch) --> read --> decide, condition --> issue --> secrets (write)
+//!                                pure, given `now`     random
 //! ```
-//! The authority is in the Secret `NAME-ca`, which no server sees. The certificate of the servers, its key
-//! and the authorities that are trusted are in `NAME-tls`, which is mounted: the kubelet brings a renewal
-//! to the servers, and they take it while they run. So no certificate has a part in the template of pods.
+//! The operator's CA is in the Secret `NAME-ca`, which no server mounts. The server certificate, its key and the CA
+//! bundle are in `NAME-tls`. The kubelet propagates a renewal to the mounted files and the servers reload them, so
+//! certificates are not part of the pod template.
 
 mod cert_manager;
 mod condition;
@@ -30,8 +30,8 @@ use k8s_openapi::jiff::Timestamp;
 use super::validate::ValidatedEnsemble;
 use super::validate::tls::CertificateSource;
 
-/// What the operator has to make now; nothing where somebody else keeps the certificate, or nothing may be
-/// changed.
+/// Returns the next certificate action that is due. `None` if everything is up to date, the user provides the
+/// certificate, or the ensemble is suspended.
 pub fn due(
     ensemble: &ValidatedEnsemble,
     seen: Option<&Certificates>,
@@ -43,7 +43,8 @@ pub fn due(
     match &ensemble.tls.source {
         CertificateSource::Own => decide::due(seen?, &names::wanted(ensemble), now),
         CertificateSource::Secret(_) => None,
-        // What was asked for when it was allowed stays as it is.
+        // The issuer or a host name is forbidden. Leave any cert-manager `Certificate` from when it was allowed
+        // unchanged.
         CertificateSource::Issuer(_) if ensemble.forbidden.is_some() => None,
         CertificateSource::Issuer(_) => decide::request_due(seen?),
     }

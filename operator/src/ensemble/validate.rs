@@ -1,8 +1,8 @@
-//! From the object as it came to a `ValidatedEnsemble` that cannot be wrong further in. Pure.
+//! Validates a `ZkEnsemble` and converts it to a `ValidatedEnsemble`, whose invariants later stages rely on. Does no
+//! IO.
 //!
-//! The CEL rules of the CRD refuse most mistakes at the door. What is checked here again is what
-//! the rest of the pipeline relies on, so that an older CRD in the cluster cannot mislead it, and
-//! what CEL cannot check cheaply.
+//! The CRD's CEL rules reject most mistakes at admission. This module rechecks the rules that the operator depends on,
+//! in case the cluster has an older CRD, and adds those that are too expensive in CEL.
 
 pub mod backup;
 mod invalid;
@@ -45,121 +45,123 @@ use super::membership::Membership;
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
 
-/// Longest name of an ensemble, see the rule of the CRD.
+/// Maximum length of an ensemble's name. Must match the CRD's validation rule.
 const NAME_LEN_MAX: usize = 30;
 
-/// Longest key of `zoo.cfg`.
+/// Maximum length of a key in `spec.config`.
 const KEY_LEN_MAX: usize = 128;
 
-/// Settings of the operator itself that end up in objects.
+/// Operator-wide settings that apply to every ensemble.
 #[derive(Clone, Debug)]
 pub struct Defaults {
-    /// What the credential for each ensemble follows from.
+    /// The root key from which the operator derives its credential for each ensemble.
     pub key: OperatorKey,
-    /// Server image for ensembles that name none.
+    /// Server image for ensembles that do not set `spec.image`.
     pub server_image: String,
     /// DNS domain of the cluster.
     pub cluster_domain: String,
-    /// The namespace that operators run in.
+    /// The namespace in which the operator runs.
     pub operator_namespace: String,
-    /// What ensembles may ask issuers for.
+    /// The cert-manager issuers and host names that ensembles may use.
     pub issuing: IssuingRules,
-    /// The rules for pods.
+    /// The administrator's restrictions on pod templates.
     pub pods: PodRules,
 }
 
-/// An ensemble whose every field is known to be usable.
+/// A `ZkEnsemble` that passed validation, combined with the operator's settings and the state recorded in its status.
 #[derive(Clone, Debug)]
 pub struct ValidatedEnsemble {
-    /// Name of the object, the root of all other names.
+    /// Name of the `ZkEnsemble`, from which the names of its objects are derived.
     pub name: String,
-    /// Its namespace.
+    /// Namespace of the `ZkEnsemble` and of all its objects.
     pub namespace: String,
-    /// Its generation.
+    /// The `metadata.generation` of the `ZkEnsemble`.
     pub generation: Option<i64>,
-    /// The reference that makes objects belong to it.
+    /// Controller reference to the `ZkEnsemble`, set on every object that the operator creates for it.
     pub owner: OwnerReference,
-    /// Identity that the servers keep on disk.
+    /// The ensemble's unique id, which servers store on disk. Taken from the status, or initially from the object's
+    /// UID.
     pub ensemble_id: String,
     /// Container image of the servers.
     pub image: String,
-    /// What the servers know the operator by: the value of `quorate.operatorDigest`.
+    /// Digest of the operator's credential, which servers use to authenticate it (`quorate.operatorDigest`).
     pub operator_digest: String,
-    /// Whether nothing may be changed.
+    /// Whether `spec.suspend` forbids the operator to change anything.
     pub suspend: bool,
-    /// What a person wrote to have every server restarted; another text does it again.
+    /// Value of the `ZkEnsemble`'s restart annotation. Each new value triggers a rolling restart.
     pub restarted_at: Option<String>,
-    /// Number of voters that is wanted: 1, 3, 5 or 7.
+    /// Desired number of voters: 1, 3, 5 or 7.
     pub replicas: u8,
-    /// How long a voter may be unavailable before another one stands in for it, s; `None` for ever.
+    /// Seconds that a voter may be unavailable before it is replaced; `None` to never replace it.
     pub replace_after_s: Option<i64>,
-    /// How the ensemble begins or began; the spec has a say in it only before its first object.
+    /// Bootstrap state: the initial number of voters, and whether bootstrap has completed. The spec determines the
+    /// number only until the status records it.
     pub formation: Formation,
-    /// What was being done in an earlier look.
+    /// The operation in progress, as recorded in the status by an earlier reconcile.
     pub operation: Option<Operation>,
-    /// The members that were seen last, in an earlier look.
+    /// The last observed membership, as recorded in the status by an earlier reconcile.
     pub recorded: Option<Membership>,
-    /// What became of requests to recover from the loss of a quorum.
+    /// The recorded outcome of requests to recover from quorum loss.
     pub recovery: Option<Recovery>,
-    /// The last such request.
+    /// The user's latest request to recover from quorum loss, from the recovery annotation.
     pub recovery_request: Option<String>,
     /// The data volume of a voter.
     pub storage: VolumeSpec,
-    /// Its separate volume for the transaction log.
+    /// A voter's separate transaction log volume, if configured.
     pub log_storage: Option<VolumeSpec>,
-    /// The Secrets with passwords.
+    /// Names of the Secrets with the passwords of SASL users and of the super user.
     pub auth: Auth,
-    /// Whether the cluster assigns the user and groups of the pods.
+    /// Whether the cluster, rather than the operator, assigns the pods' UID and GIDs.
     pub assigned_ids: bool,
-    /// CPU and memory of a voter.
+    /// CPU and memory requests and limits of each voter.
     pub resources: Option<ResourceRequirements>,
-    /// How strictly voters are spread.
+    /// Whether spreading voters over zones and nodes is required or only preferred.
     pub spread: Spread,
-    /// Additions to the pods of voters.
+    /// The user's additions to the voters' pod template.
     pub template: Template,
-    /// The observers.
+    /// The desired observers per zone. Empty while a migration is in progress.
     pub observers: ObserverSpec,
-    /// The backup that is wanted.
+    /// The backup configuration. `None` if backups are off or a migration is in progress.
     pub backup: Option<BackupSpec>,
-    /// The backup that the ensemble begins or began with.
+    /// The backup from which the ensemble is or was bootstrapped.
     pub origin: Option<Origin>,
-    /// The running ensemble that it is or was migrated from.
+    /// The migration from an existing ZooKeeper ensemble, whether in progress or finished.
     pub migration: Option<MigrationSpec>,
-    /// What TLS is wanted.
+    /// The TLS modes and the source of the certificate.
     pub tls: TlsSpec,
-    /// What of it no issuer may be asked for.
+    /// Set if the spec uses an issuer or host name that the operator's issuing rules forbid.
     pub forbidden: Option<Forbidden>,
-    /// Additions to the Services for clients.
+    /// The user's labels, annotations and dual-stack option for the client Services.
     pub client_service: ClientService,
-    /// Further Services for clients.
+    /// Additional client Services from `spec.listeners`.
     pub listeners: Vec<Listener>,
-    /// When servers that work may be restarted.
+    /// The maintenance windows and pause flag that limit restarts of healthy servers.
     pub updates: UpdateTimes,
-    /// What becomes of volumes that are not used any more.
+    /// Retention policy for the voters' volumes after a scale-down or deletion.
     pub volumes: Volumes,
-    /// Settings of the user.
+    /// The user's `zoo.cfg` settings from `spec.config`.
     pub config: BTreeMap<String, String>,
     /// DNS domain of the cluster.
     pub cluster_domain: String,
-    /// The namespace that operators run in.
+    /// The namespace in which the operator runs.
     pub operator_namespace: String,
-    /// Who may reach the servers; `None` where everybody may.
+    /// The sources that the NetworkPolicy allows to reach the servers; `None` if there is no policy.
     pub network: Option<NetworkAccess>,
 }
 
 impl ValidatedEnsemble {
-    /// Ids of the voters that are wanted.
+    /// Returns the desired voter ids, 1 to `replicas`.
     pub fn wanted(&self) -> BTreeSet<u8> {
         (1..=self.replicas).collect()
     }
 
-    /// Number of voters that the ensemble had when it was last seen.
+    /// Returns the number of voters in the last recorded membership, or the initial number if none is recorded.
     pub fn members(&self) -> usize {
         let recorded = self.recorded.as_ref();
         recorded.map_or(usize::from(self.formation.voters), |m| m.voters.len())
     }
 
-    /// The members that an ensemble begins with, before any change.
+    /// Returns the membership that the ensemble is bootstrapped with, before any reconfiguration.
     pub fn founders(&self) -> Membership {
         Membership {
             version: ConfigVersion::default(),
@@ -168,24 +170,25 @@ impl ValidatedEnsemble {
         }
     }
 
-    /// Whether clients are asked for certificates: they are not, unless the settings say so.
+    /// Whether servers request client certificates: client TLS is on, and `ssl.clientAuth` is set to something other
+    /// than `none`.
     pub fn asks_clients(&self) -> bool {
         let asked = setting(&self.config, "ssl.clientAuth");
         self.tls.client != ClientTlsMode::Disabled
             && asked.is_some_and(|value| !value.trim().eq_ignore_ascii_case("none"))
     }
 
-    /// Whether the servers have to know authorities that sign the certificates of others.
+    /// Whether servers need a CA bundle to verify the certificates of peers or clients.
     pub fn needs_authorities(&self) -> bool {
         self.tls.peer != PeerTlsMode::Disabled || self.asks_clients()
     }
 }
 
-/// Turns the object into a `ValidatedEnsemble`, or says what a person has to change.
+/// Validates a `ZkEnsemble`. The inner error tells the user what to change in the spec.
 ///
 /// # Errors
 ///
-/// The outer error when the object lacks what the API server sets on every object.
+/// Fails with the outer error if the object lacks a name, namespace or UID, which the API server always sets.
 pub fn validate(
     object: &ZkEnsemble,
     defaults: &Defaults,
@@ -203,7 +206,7 @@ pub fn validate(
         .controller_owner_ref(&())
         .ok_or(ReconcileError::Incomplete("uid"))?;
     let (spec, status) = (&object.spec, object.status.as_ref());
-    // An ensemble keeps its identity and its user, whatever the operator's settings become.
+    // Once the status records the ensemble id, keep it and `assigned_ids`, even if the operator's settings change.
     let latched = status.filter(|status| status.ensemble_id.is_some());
     let checked = (defaults.pods.check(spec)).and_then(|()| check(&name, spec, status));
     let restarted_at = object.annotations().get(RESTARTED_AT_ANNOTATION).cloned();
@@ -257,7 +260,7 @@ pub fn validate(
     }))
 }
 
-/// What of the spec and the status had to be looked at more closely.
+/// The fields of the spec and status whose validation can fail, in parsed form.
 struct Checked {
     replicas: u8,
     replace_after_s: Option<i64>,
@@ -283,7 +286,8 @@ fn check(
     check_name(name)?;
     check_config(&spec.config)?;
     let mut tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
-    // Without a record, the ensemble is new, or its mode has never changed.
+    // If the status records no peer TLS phase, the ensemble is new or its mode never changed, so the spec's mode
+    // applies.
     if let Some(phase) = status.and_then(|status| status.peer_tls) {
         tls.peer_phase = phase;
     }
@@ -301,10 +305,10 @@ fn check(
     let migration = migration
         .map(|from| MigrationSpec::read(from, wanted, record))
         .transpose()?;
-    // One server restores, so that there is one history.
+    // Bootstrap from a backup with a single voter, so that there is only one history; the others join later.
     let founders = if origin.is_some() { 1 } else { replicas };
     let formation = read_formation(founders, status)?;
-    // Observers and the backup's server come afterwards: the old ensemble is to see as few new servers as possible.
+    // Defer observers and the backup observer until the migration ends, so the old ensemble sees few new servers.
     let is_own = migration.is_none() || formation.complete;
     let observers = spec.observers.as_ref().filter(|_| is_own);
     let backup = spec.backup.as_ref().map(BackupSpec::read).transpose()?;
@@ -337,7 +341,7 @@ fn parse_replicas(replicas: i32) -> Result<u8, InvalidSpec> {
     }
 }
 
-/// Bounds of the time that voters may be unavailable for, s: a restart is no loss.
+/// Allowed range of `voters.replaceUnavailableAfter` in seconds. The minimum keeps a restart from counting as a loss.
 const REPLACE_AFTER_S: std::ops::RangeInclusive<i64> = 60..=720 * 3600;
 
 fn parse_replace_after(voters: &Voters) -> Result<Option<i64>, InvalidSpec> {
@@ -360,12 +364,12 @@ pub(super) fn requirements(resources: &Resources) -> ResourceRequirements {
     }
 }
 
-/// What the servers compute digests with.
+/// Returns the hash algorithm for digest authentication, if `spec.config` sets one.
 fn digest_algorithm(config: &BTreeMap<String, String>) -> Option<&str> {
     setting(config, "DigestAuthenticationProvider.digestAlg")
 }
 
-/// How the ensemble began, as it was recorded before its first object was made.
+/// Reads the bootstrap state from the status. If none is recorded yet, starts with `initial_voters` voters.
 fn read_formation(
     founders: u8,
     status: Option<&ZkEnsembleStatus>,
@@ -394,12 +398,12 @@ fn check_name(name: &str) -> Result<(), InvalidSpec> {
     }
 }
 
-/// Whether a text can begin or end the name of a Service: a label of DNS, a letter first.
+/// Whether `text` is an RFC 1035 label (it starts with a letter), as Service names require, of at most `len_max` bytes.
 pub(super) fn is_label(text: &str, len_max: usize) -> bool {
     text.starts_with(|c: char| c.is_ascii_lowercase()) && is_dns_label(text, len_max)
 }
 
-/// The same, but a digit may come first.
+/// Whether `text` is an RFC 1123 label (it may start with a digit) of at most `len_max` bytes.
 pub(super) fn is_dns_label(text: &str, len_max: usize) -> bool {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     text.starts_with(|c: char| c != '-')

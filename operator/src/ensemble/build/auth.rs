@@ -1,11 +1,12 @@
-//! The Secrets with passwords, as volumes and settings.
+//! Turns the password Secrets of `spec.auth` into volumes, mounts and `zoo.cfg` settings.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
 use quorate_crd::Auth;
 
 use super::statefulset::mount;
 
-/// How one Secret reaches the server. The kubelet updates only whole directories.
+/// The volume, mount directory and `zoo.cfg` setting for one password Secret. It is mounted as a directory because the
+/// kubelet does not update `subPath` mounts.
 struct Source {
     volume: &'static str,
     directory: &'static str,

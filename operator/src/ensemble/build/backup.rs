@@ -1,5 +1,5 @@
-//! What pods have for backups: the agent beside the server that observes for it, and the container that restores one
-//! before the first server of a new ensemble starts.
+//! Pod additions for backup and restore: the agent sidecar of the backup observer, and the init container that restores
+//! a backup before the first voter of a new ensemble starts.
 
 use std::collections::BTreeMap;
 
@@ -15,46 +15,45 @@ use super::statefulset::{DATA_DIR, LOG_DIR, data_mounts, mount, pod_name, probe,
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::{BackupSpec, Origin, Place, Store, Until};
 
-/// Name of the container with the agent.
+/// Name of the sidecar container that runs the backup agent.
 pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
 
-/// Name of the container that restores.
+/// Name of the init container that restores a backup.
 pub(in crate::ensemble) const RESTORE_CONTAINER: &str = "restore";
 
-/// Name of the agent's port.
+/// Name of the backup agent's container port.
 const PORT_NAME: &str = "backup";
 
-/// Name of the volume with backups, and where it is mounted.
+/// Name and mount path of the volume that stores backups.
 const STORE_VOLUME: (&str, &str) = ("quorate-backups", "/backups");
 
-/// Name of the volume with the transaction log of a server that is restored, and where it is mounted.
+/// Name and mount path of the volume with the `dataLogDir` of the ZooKeeper server that is restored from.
 const OLD_LOG_VOLUME: (&str, &str) = ("quorate-old-log", "/old-log");
 
-/// Name of the volume with the key, and where it is mounted.
+/// Name and mount path of the volume with the backup encryption key.
 const KEY_VOLUME: (&str, &str) = ("quorate-backup-key", "/backup-key");
 
-/// The field of the Secret with the key, and the name of its file.
+/// The Secret field that holds the backup encryption key, and the name of the mounted file.
 const KEY_FILE: &str = "key.txt";
 
-/// Label of pods that Azure gives the identity of their service account.
+/// Pod label that enables Azure Workload Identity for the pod's service account.
 const AZURE_LABEL: &str = "azure.workload.identity/use";
 
-/// What a pod has beside the server.
+/// Additions to a server pod for backup or restore.
 #[derive(Default)]
 pub(super) struct Parts {
-    /// Containers that come to their end before the server starts.
     pub(super) before: Vec<Container>,
-    /// Containers that run beside it.
     pub(super) beside: Vec<Container>,
-    /// Volumes of both.
+    /// Volumes that the backup or restore container mounts.
     pub(super) volumes: Vec<Volume>,
-    /// The service account of the pod.
+    /// Service account whose cloud identity grants access to the backup store.
     pub(super) service_account: Option<String>,
-    /// Labels of the pod.
+    /// Extra pod labels, for workload identity.
     pub(super) labels: BTreeMap<String, String>,
 }
 
-/// The parts that the pods of these servers have.
+/// Returns the pod additions for a server group: the agent for the backup observer, and the restore container for
+/// voters while a restore is pending.
 pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts {
     match (servers, &ensemble.backup, ensemble.restores()) {
         (Servers::Backup, Some(backup), _) => Parts {
@@ -65,7 +64,7 @@ pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts
             let mut parts = parts_of(&origin.store, true);
             let mut restorer = restorer(ensemble, origin);
             if let Some(Place::Volume { claim, path }) = &origin.log {
-                // A pod cannot list one claim twice.
+                // A pod cannot list the same claim twice, so reuse the backup volume if the log is on the same claim.
                 let is_shared = matches!(&origin.store.place, Place::Volume { claim: data, .. } if data == claim);
                 let (name, root) = if is_shared {
                     STORE_VOLUME
@@ -95,7 +94,7 @@ fn claimed(name: &str, claim: &str, read_only: bool) -> Volume {
         name: name.to_owned(),
         persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
             claim_name: claim.to_owned(),
-            // The kubelet leaves the owners of files on such a volume as they are.
+            // The kubelet does not change file ownership on a read-only volume.
             read_only: read_only.then_some(true),
         }),
         ..Volume::default()
@@ -133,7 +132,7 @@ fn parts_of(store: &Store, read_only: bool) -> Parts {
     }
 }
 
-/// Uploads the files of the server beside it.
+/// Builds the backup agent sidecar, which uploads the observer's snapshots and transaction logs.
 fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
     let admin = format!("http://127.0.0.1:{ADMIN_PORT}");
     let listen = format!("0.0.0.0:{BACKUP_PORT}");
@@ -174,11 +173,12 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
     }
 }
 
-/// Restores the backup to the volume of the first server. It does nothing where there is data, and for other servers.
+/// Builds the init container that restores the backup onto the first voter's volume. It does nothing on other voters,
+/// or if the volume already has data.
 fn restorer(ensemble: &ValidatedEnsemble, origin: &Origin) -> Container {
     let place = match &origin.store.place {
         Place::Url(url) => url.clone(),
-        // As a path: it may also be the data directory of a server.
+        // Pass a plain path, not a `file://` URL: the volume may also hold a ZooKeeper data directory.
         Place::Volume { path, .. } => directory(path),
     };
     let mut words = vec!["restore", &place, "--bootstrap", "--to", DATA_DIR];
@@ -194,8 +194,8 @@ fn restorer(ensemble: &ValidatedEnsemble, origin: &Origin) -> Container {
     container
 }
 
-/// A container with the program of the servers and access to the store. It reads whole trees, and so it may use what a
-/// voter may.
+/// Builds a container that runs the server image with access to the backup store. It gets a voter's resources, because
+/// it loads the whole data tree.
 fn container(
     ensemble: &ValidatedEnsemble,
     store: &Store,
@@ -211,7 +211,7 @@ fn container(
         image: Some(ensemble.image.clone()),
         image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args),
-        // The webhook of EKS adds the cluster's region unless `env` has one, and `env` overrides `envFrom`.
+        // Set the region in `env`: otherwise the EKS webhook injects the cluster's region there, overriding `envFrom`.
         env: store.region.as_ref().map(|region| {
             vec![EnvVar {
                 name: "AWS_REGION".to_owned(),
@@ -236,7 +236,8 @@ fn container(
     }
 }
 
-/// With the files that a person gave the servers: one may be the CA of the store.
+/// Returns the mounts of a backup or restore container. They include the user's template mounts, which may provide the
+/// CA certificate of the object store.
 fn mounts(ensemble: &ValidatedEnsemble, store: &Store, read_only: bool) -> Vec<VolumeMount> {
     let claimed = matches!(store.place, Place::Volume { .. });
     let claimed = claimed.then(|| mount(STORE_VOLUME.0, STORE_VOLUME.1, read_only.then_some(true)));
@@ -248,7 +249,7 @@ fn mounts(ensemble: &ValidatedEnsemble, store: &Store, read_only: bool) -> Vec<V
     ours.chain(files).collect()
 }
 
-/// Where a directory on the volume with backups is in the pod.
+/// Maps a directory on the backup volume to its absolute path in the container.
 fn directory(path: &str) -> String {
     match path {
         "" => STORE_VOLUME.1.to_owned(),

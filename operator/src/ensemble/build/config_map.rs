@@ -1,9 +1,9 @@
-//! `zoo.cfg`: the operator's settings, then the user's, then the members with their version.
+//! Renders `zoo.cfg` into a ConfigMap: the operator's and the user's settings, the servers' zones, and the versioned
+//! member list.
 //!
-//! All servers read the same file. Which of them it is, a server learns from its pod's name
-//! (`--pod-name`, `--id-base`), so that no script has to run in the pod. The members stand here for
-//! servers that know none or only older ones; what the ensemble agrees upon, each keeps on its
-//! volume.
+//! All servers read the same file. Each derives its id from its pod name (`--pod-name`, `--id-base`), so the pod needs
+//! no start script. A server uses the member list in this file only if it has none or an older one; each server stores
+//! the committed membership on its volume.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,28 +17,28 @@ use super::{Zones, auth, labels, properties, tls};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Name of the file in the ConfigMap and below the mount.
+/// The ConfigMap key, and the file name in the mounted directory.
 pub(super) const FILE_NAME: &str = "zoo.cfg";
 
-/// Where a server keeps the members that it knows of, on its volume.
+/// The file on the data volume in which a server stores its latest known membership.
 const MEMBERS_FILE: &str = "/data/members";
 
-/// Keys that earlier operators had among the settings that need a restart.
+/// Runtime settings that older operator versions treated as requiring a restart.
 const EARLIER_RESTART_KEYS: [&str; 2] = [
     "DigestAuthenticationProvider.superDigest",
     "quorate.operatorDigest",
 ];
 
-/// Length of the revisions that those operators gave.
+/// Length of the config hashes that older operator versions wrote, in hex digits.
 const EARLIER_REVISION_LEN: usize = 16;
 
-/// Bytes of a hash that make a revision.
+/// Number of leading SHA-256 bytes that form a settings revision.
 const REVISION_BYTES: usize = 16;
 
-/// What the keys begin with that say where one server is.
+/// Prefix of the keys `quorate.zone.<id>`, which give the zone of each server.
 const ZONE_OF: &str = "quorate.zone.";
 
-/// Settings that a user may override; the numbers are Apache's own sample values.
+/// Default settings, which `spec.config` may override. The numbers come from Apache's sample configuration.
 pub(super) const DEFAULTS: [(&str, &str); 6] = [
     ("4lw.commands.whitelist", "ruok,srvr,stat,mntr,conf,isro"),
     ("autopurge.purgeInterval", "1"),
@@ -61,14 +61,15 @@ pub(super) fn config_map(
     }
 }
 
-/// Whether a config hash is that of an earlier operator, whose template stays as it is until something else changes it.
+/// Whether an older operator version wrote this config hash. Its pod template is kept until something else changes it.
 pub(super) fn is_earlier(config_hash: &str) -> bool {
     config_hash.len() == EARLIER_REVISION_LEN
 }
 
-/// Returns the part of `zoo.cfg` that only a restart brings to a server, for a template with this config hash. That
-/// of an earlier operator has the digests in it, so that it stays as it is, and nobody is restarted because the
-/// operator is a newer one; when a digest changes, it goes.
+/// Renders the `zoo.cfg` settings that take effect only on restart; their fingerprint goes into the pod template.
+///
+/// For a legacy `config_hash` the result also includes the password digests, as it did in older operator versions. An
+/// operator upgrade therefore restarts no pod, and the legacy template is replaced when a digest changes.
 pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) -> String {
     let is_earlier = is_earlier(config_hash);
     let stays = |key: &str| is_earlier && EARLIER_RESTART_KEYS.contains(&bare(key));
@@ -76,13 +77,15 @@ pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) 
     lines(settings.filter(|(key, _)| !is_runtime(key) || stays(key)))
 }
 
-/// Returns the name of the settings that servers take while they run. Everybody may see it, and digests are
-/// among them: nobody can try passwords of people by it, for that of the operator, which is random, is hashed
-/// with them.
+/// Returns the settings revision: a hash of the settings that servers reload at runtime.
+///
+/// The revision is public, and its input includes password digests. It cannot be used to guess passwords, because the
+/// digest of the operator's random password is hashed too and acts as a secret salt.
 pub fn revision(ensemble: &ValidatedEnsemble) -> String {
     let settings = settings(ensemble).into_iter();
     let mut text = lines(settings.filter(|(key, _)| is_runtime(key)));
-    // A server that reports this revision has read the file of this phase: see `plan/peer_tls.rs`.
+    // Hash the peer TLS phase too, so that a server that reports this revision has read this phase's file (see
+    // `plan/peer_tls.rs`). The variant names are hashed, so renaming one changes the revision.
     if let phase @ (PeerTlsPhase::Accept | PeerTlsPhase::Prefer) = ensemble.tls.peer_phase {
         push_line(&mut text, &format!("{phase:?}"));
     }
@@ -96,7 +99,7 @@ fn is_runtime(key: &str) -> bool {
     RUNTIME_KEYS.contains(&key) || key.starts_with(ZONE_OF)
 }
 
-/// All settings, as they are written.
+/// Renders the header and all settings of `zoo.cfg`, including the settings revision.
 fn text(ensemble: &ValidatedEnsemble) -> String {
     let mut settings = settings(ensemble);
     settings.insert("quorate.settings.revision".to_owned(), revision(ensemble));
@@ -112,11 +115,11 @@ fn lines(settings: impl Iterator<Item = (String, String)>) -> String {
     text
 }
 
-/// Everything but the revision and the members.
+/// Merges the defaults, the user's settings and the operator's own. Excludes the revision, zones and members.
 fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     let mut settings: BTreeMap<&str, &str> = DEFAULTS.into();
     settings.extend(tls::defaults(ensemble));
-    // In whichever spelling the user has the key: of two lines, servers would take this one.
+    // Drop defaults that the user sets with or without the `zookeeper.` prefix; otherwise the default could win.
     settings.retain(|key, _| setting(&ensemble.config, key).is_none());
     settings.extend(
         ensemble
@@ -133,9 +136,9 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     settings.extend([
         ("admin.serverPort", admin_port.as_str()),
         ("dataDir", super::statefulset::DATA_DIR),
-        // An empty volume has no vote: it may have been another one.
+        // An empty volume must not vote: it may have replaced one that held data.
         ("db.autocreate", "false"),
-        // Kubernetes keeps a pod's name while its address changes: retry the port for ever.
+        // 0 retries binding the election port forever: a pod keeps its DNS name while its IP address changes.
         ("electionPortBindRetry", "0"),
         // The pod's own DNS name may not resolve yet when the server starts to listen.
         ("quorumListenOnAllIPs", "true"),
@@ -149,8 +152,8 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     settings.into_iter().map(owned).collect()
 }
 
-/// Returns where the servers are, for their page. That is no setting: it has no part in the revision, and
-/// nothing waits until servers know it. What the user says of a server counts.
+/// Renders the zone of each server, for display on the admin page. An entry in `spec.config` takes precedence. These
+/// lines are not part of the settings revision, so the operator does not wait for servers to load them.
 fn zone_list(ensemble: &ValidatedEnsemble, zones: &Zones) -> String {
     let mut text = String::new();
     for (id, zone) in zones.iter() {
@@ -162,7 +165,7 @@ fn zone_list(ensemble: &ValidatedEnsemble, zones: &Zones) -> String {
     text
 }
 
-/// Returns the members as `zoo.cfg` has them.
+/// Renders the member lines of `zoo.cfg`; during a migration, the old and the new address of each voter instead.
 fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     let mut text = String::new();
     if ensemble.migrating().is_some() {
@@ -183,7 +186,7 @@ fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
         &mut text,
         &format!("quorate.members.version={}", members.version),
     );
-    // Word for word as the ensemble has them: two configs of one version must not differ.
+    // Copy the ensemble's member lines verbatim: two configs with the same version must be identical.
     for line in &members.lines {
         push_line(&mut text, line);
     }
@@ -195,8 +198,8 @@ fn server_list(ensemble: &ValidatedEnsemble, members: &Membership) -> String {
     text
 }
 
-/// Returns the line of one voter, as it stands in configs. It names the plain port also where only TLS is
-/// served, so that another mode of TLS is no change of the members: whether the port is open is a setting.
+/// Returns a voter's `server.N` line. It lists the plaintext client port even if only TLS is served, so that changing
+/// the TLS mode needs no reconfiguration; a separate setting closes that port.
 pub fn server_line(ensemble: &ValidatedEnsemble, server_id: u8) -> String {
     let host = ensemble.host_of(&ensemble.pod_of(server_id));
     format!("server.{server_id}={host}:2888:3888:participant;0.0.0.0:2181")
@@ -215,7 +218,7 @@ mod tests {
     use crate::fixtures::{valid, valid_from_ensemble};
     use quorate_crd::ClientTlsMode;
 
-    /// The page is what people and both programs go by: the server's tests hold it to the same list.
+    /// `RUNTIME_KEYS` must match the table in docs/configuration.md. The server's tests check against the same table.
     #[test]
     fn runtime_keys_are_those_of_the_page() {
         let page = include_str!("../../../../docs/configuration.md");
@@ -249,7 +252,8 @@ mod tests {
         }
     }
 
-    /// The config hash and the fingerprint are those that earlier operators gave this ensemble.
+    /// The hard-coded config hash and fingerprint are the values that older operator versions computed for this
+    /// fixture.
     #[test]
     fn templates_of_earlier_operators_stay_until_a_digest_changes() {
         let ensemble = valid(3);

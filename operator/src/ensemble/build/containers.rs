@@ -1,4 +1,4 @@
-//! The containers, variables and ids that a template adds to the pods.
+//! Builds the extra containers, environment variables and pod security context from a user's template.
 
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, EnvVarSource, PodSecurityContext, SeccompProfile, VolumeMount,
@@ -8,7 +8,7 @@ use quorate_crd::{ExtraContainer, Template, Variable};
 use super::statefulset::{filled, mount, restricted};
 use crate::ensemble::validate::{ValidatedEnsemble, requirements};
 
-/// The default user and group: `nonroot` of the usual empty base images.
+/// Default UID and GID: the `nonroot` user of distroless base images.
 const DEFAULT_ID: i64 = 65532;
 
 pub(super) fn security_context(
@@ -25,7 +25,7 @@ pub(super) fn security_context(
         run_as_group: id(ids.run_as_group),
         fs_group: id(ids.fs_group),
         supplemental_groups: filled(&groups, Vec::is_empty),
-        // Changing the owner of a large volume file by file would delay each start.
+        // A recursive ownership change of a large volume would delay every pod start.
         fs_group_change_policy: Some("OnRootMismatch".to_owned()),
         seccomp_profile: Some(SeccompProfile {
             type_: "RuntimeDefault".to_owned(),
@@ -37,7 +37,7 @@ pub(super) fn security_context(
 
 pub(super) fn variable(variable: &Variable) -> EnvVar {
     let source = variable.value_from.clone().map(|mut source| {
-        // Set the API server's default, so that the stored template equals ours.
+        // Fill in the API server's default, so that the stored pod template equals the desired one.
         if let Some(field) = &mut source.field_ref {
             field.api_version.get_or_insert_with(|| "v1".to_owned());
         }
@@ -55,7 +55,7 @@ pub(super) fn variable(variable: &Variable) -> EnvVar {
     }
 }
 
-/// Builds the template's sidecars or init containers.
+/// Builds the sidecars or init containers that the user's template declares.
 pub(super) fn extra(template: &Template, containers: &[ExtraContainer]) -> Vec<Container> {
     let is_writable =
         |name: &str| (template.volumes.iter()).any(|v| v.name == name && v.empty_dir.is_some());

@@ -1,9 +1,9 @@
-//! Files that a person adds to the pods, for settings that name one.
+//! Volumes and mounts from the user's template, which provide files that settings refer to.
 
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
 use quorate_crd::Template;
 
-/// The volumes of these additions.
+/// Returns the pod volumes that the user's template declares.
 pub(super) fn volumes(additions: &Template) -> impl Iterator<Item = Volume> {
     additions.volumes.iter().map(|volume| Volume {
         name: volume.name.clone(),
@@ -14,7 +14,7 @@ pub(super) fn volumes(additions: &Template) -> impl Iterator<Item = Volume> {
     })
 }
 
-/// Where the server finds them.
+/// Returns the volume mounts that the user's template declares for the server, all read-only.
 pub(super) fn mounts(additions: &Template) -> impl Iterator<Item = VolumeMount> {
     additions.volume_mounts.iter().map(|mount| VolumeMount {
         name: mount.name.clone(),

@@ -1,7 +1,7 @@
-//! A short, stable name for a content: FNV-1a, 64 bits.
+//! Short, stable content hashes (64-bit FNV-1a) for detecting changes.
 //!
-//! `std`'s hasher may change between releases, and each change would restart every ensemble.
-//! Nobody gains by forging these, so a cryptographic hash would buy nothing.
+//! `std`'s hasher may change between Rust releases, and each such change would restart every ensemble. Forging a
+//! fingerprint gains an attacker nothing, so no cryptographic hash is needed.
 
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ pub(super) fn of_text(text: &str) -> String {
     format!("{hash:016x}")
 }
 
-/// Returns the fingerprint of a value in its JSON form, whose maps are ordered by key.
+/// Returns the fingerprint of a value's JSON serialization. Map keys are sorted, so the result is deterministic.
 pub(super) fn of_json(value: &impl Serialize) -> String {
     of_text(&serde_json::json!(value).to_string())
 }

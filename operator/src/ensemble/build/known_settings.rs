@@ -1,34 +1,34 @@
-//! With which settings templates of pods were made, by the fingerprint that is in them: an event can then name those
-//! for which a pod is restarted. It stands on the StatefulSet and not in its template, so that nobody restarts
-//! for it.
+//! Records a short hash of each setting per config fingerprint, so that an event can name the changed settings that
+//! cause a pod restart. The record is an annotation of the StatefulSet, not of its pod template, so updating it
+//! restarts no pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
-/// Annotation of the StatefulSet with them.
+/// StatefulSet annotation that stores the `KnownSettings` as JSON.
 pub(in crate::ensemble) const KNOWN_SETTINGS_ANNOTATION: &str =
     "quorate.dev/settings-by-fingerprint";
 
-/// A short hash of each setting, by its key.
+/// Maps each setting key to a short hash of its value.
 type Hashes = BTreeMap<String, String>;
 
-/// The settings that need a restart, by the fingerprint of all of them.
+/// Per-setting hashes of the settings that require a restart, keyed by the config fingerprint of a pod template.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownSettings(BTreeMap<String, Hashes>);
 
 impl KnownSettings {
-    /// Reads the annotation; what cannot be read is not known.
+    /// Parses the StatefulSet annotation. Invalid JSON yields an empty record.
     pub(in crate::ensemble) fn read(annotation: &str) -> Self {
         Self(serde_json::from_str(annotation).unwrap_or_default())
     }
 
-    /// As the annotation has it.
+    /// Serializes the record as JSON for the StatefulSet annotation.
     pub(super) fn text(&self) -> String {
         serde_json::json!(self.0).to_string()
     }
 
-    /// Adds those of a template, line by line as servers read them.
+    /// Records the hashes of `settings`, which are `key=value` lines of `zoo.cfg`, under `fingerprint`.
     pub(super) fn with(mut self, fingerprint: &str, settings: &str) -> Self {
         let pairs = settings.lines().filter_map(|line| line.split_once('='));
         let hashes = pairs.map(|(key, value)| (key.to_owned(), hash(value)));
@@ -36,14 +36,14 @@ impl KnownSettings {
         self
     }
 
-    /// Only those with which there are pods.
+    /// Returns only the entries for `fingerprints`, the config fingerprints that existing pods still use.
     pub(in crate::ensemble) fn of_pods(&self, fingerprints: &BTreeSet<&String>) -> Self {
         let mut used = self.0.clone();
         used.retain(|fingerprint, _| fingerprints.contains(&fingerprint));
         Self(used)
     }
 
-    /// The keys in which two templates differ; none where either of them is not known.
+    /// Returns the setting keys whose values differ between two config fingerprints; empty if either is not recorded.
     pub(in crate::ensemble) fn changed(&self, from: &str, to: &str) -> Vec<String> {
         let (Some(from), Some(to)) = (self.0.get(from), self.0.get(to)) else {
             return Vec::new();
@@ -56,7 +56,7 @@ impl KnownSettings {
     }
 }
 
-/// Two digits tell nearly every change, and nobody can try passwords by them.
+/// Hashes a setting's value to one byte: enough to detect nearly every change, too little to verify a guessed password.
 fn hash(value: &str) -> String {
     let hash = Sha256::digest(value);
     hash.iter()

@@ -10,10 +10,10 @@ use crate::ensemble::validate::ValidatedEnsemble;
 /// Label with the role of a pod in the ensemble.
 const ROLE_LABEL: &str = "quorate.dev/role";
 
-/// Label with the zone that the observers in a pod are for.
+/// Pod label with the zone that an observer serves.
 const ZONE_LABEL: &str = "quorate.dev/zone";
 
-/// Selects all that this operator made, so that it watches nothing else.
+/// Label selector for the objects that the operator created, which limits its watches to them.
 pub const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=quorate-operator";
 
 /// Labels of every object of the ensemble.
@@ -29,14 +29,13 @@ pub(super) fn common(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     )
 }
 
-/// What the pods of a group of servers are.
+/// The role of a server pod, as written in its `quorate.dev/role` label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// They vote.
     Voter,
-    /// They follow without a vote.
+    /// Replicates the data and serves clients, but does not vote.
     Observer,
-    /// It follows without a vote and without clients.
+    /// An observer that serves no clients and whose files are backed up.
     Backup,
 }
 
@@ -50,7 +49,7 @@ impl Role {
     }
 }
 
-/// Labels of a server's pod; observers have the zone that they are for.
+/// Returns the labels that the operator sets on a server pod. `zone` is given only for observers.
 pub(super) fn pod(
     ensemble: &ValidatedEnsemble,
     role: Role,
@@ -65,12 +64,12 @@ pub(super) fn pod(
     labels
 }
 
-/// All labels of a voter's pod.
+/// Returns all labels of a voter's pod, including those from the user's template.
 pub fn voter_pod_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     with(&ensemble.template.labels, pod(ensemble, Role::Voter, None))
 }
 
-/// Labels of a person, and ours, which count where both have one.
+/// Merges the user's labels with the operator's. The operator's win on conflict.
 pub(super) fn with(
     additions: &BTreeMap<String, String>,
     ours: BTreeMap<String, String>,
@@ -80,8 +79,8 @@ pub(super) fn with(
     labels
 }
 
-/// The labels that selectors use: they can never change, so they are the fewest that tell the servers
-/// of this role, in this zone, of this ensemble from all else in the namespace.
+/// Returns the selector labels for the servers of one ensemble, role and zone. Selectors are immutable, so this is the
+/// minimal set that identifies those pods in the namespace.
 pub(super) fn selected(
     ensemble: &ValidatedEnsemble,
     role: Role,
@@ -95,12 +94,12 @@ pub(super) fn selected(
     BTreeMap::from_iter(pairs.into_iter().chain(zone).map(owned))
 }
 
-/// The labels of all servers of the ensemble.
+/// Returns the selector labels that match every server pod of the ensemble.
 pub(super) fn all(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     BTreeMap::from([(ENSEMBLE_LABEL, ensemble.name.as_str())].map(owned))
 }
 
-/// Returns the query for everything that was made for the ensemble.
+/// Returns the label selector for all objects that the operator created for the ensemble.
 pub fn ensemble_selector(ensemble: &ValidatedEnsemble) -> String {
     format!("{MANAGED_BY_SELECTOR},{}", query(&all(ensemble)))
 }
@@ -110,12 +109,12 @@ pub fn voter_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     selected(ensemble, Role::Voter, None)
 }
 
-/// Returns the query for the pods of voters, and for the claims of their volumes.
+/// Returns the label selector for the voters' pods and PersistentVolumeClaims.
 pub fn voter_selector(ensemble: &ValidatedEnsemble) -> String {
     query(&voter_labels(ensemble))
 }
 
-/// Returns the query for the pods of observers.
+/// Returns the label selector for the observers' pods in all zones.
 pub fn observer_selector(ensemble: &ValidatedEnsemble) -> String {
     query(&selected(ensemble, Role::Observer, None))
 }
@@ -125,7 +124,7 @@ fn query(labels: &BTreeMap<String, String>) -> String {
     pairs.collect::<Vec<_>>().join(",")
 }
 
-/// Metadata of an object of the ensemble: it goes when the ensemble goes.
+/// Returns the metadata for an object of the ensemble. Its owner reference has it garbage-collected with the ensemble.
 pub(in crate::ensemble) fn metadata(ensemble: &ValidatedEnsemble, name: String) -> ObjectMeta {
     ObjectMeta {
         name: Some(name),

@@ -1,5 +1,5 @@
-//! The NetworkPolicy around all servers of an ensemble. The kubelet of a pod's own node always gets
-//! through to it, so that probes need no rule.
+//! Builds the ingress NetworkPolicy for all servers of an ensemble. Probes need no rule, because traffic from a pod's
+//! own node is always allowed.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,19 @@ use quorate_crd::setting;
 use super::labels;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Where clients connect, without and with TLS.
+/// The plaintext and TLS client ports.
 const CLIENT_PORTS: [u16; 2] = [2181, 2281];
 
-/// Where servers follow their leader and elect it.
+/// The quorum and leader election ports.
 const PEER_PORTS: [u16; 2] = [2888, 3888];
 
-/// Where metrics are with Apache's provider, if nothing else is set.
+/// Default port of Apache's Prometheus metrics provider.
 const METRICS_PORT: u16 = 7000;
 
-/// Label that every namespace has, with its name.
+/// The label that Kubernetes sets to the name of each namespace.
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Returns the policy, where one is wanted.
+/// Builds the NetworkPolicy; `None` unless the spec enables it.
 pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicy> {
     let access = ensemble.network.as_ref()?;
     let servers = selector(labels::all(ensemble));
@@ -61,7 +61,7 @@ pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPoli
     })
 }
 
-/// The pods of the ensemble that is being migrated.
+/// Returns a policy peer that matches the old ZooKeeper pods while a migration is in progress.
 fn old_servers(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicyPeer> {
     let spec = ensemble.migrating()?;
     let pods = ensemble.founders().voters.into_iter();
@@ -79,7 +79,7 @@ fn old_servers(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicyPeer> {
     })
 }
 
-/// The operators, wherever their namespace is.
+/// Returns a policy peer that matches the operator's pods in the operator's namespace.
 fn operator(ensemble: &ValidatedEnsemble) -> NetworkPolicyPeer {
     let label = |key: &str, value: &str| {
         Some(selector(BTreeMap::from([(
@@ -94,7 +94,7 @@ fn operator(ensemble: &ValidatedEnsemble) -> NetworkPolicyPeer {
     }
 }
 
-/// Lets these reach the ports; everybody if there are none.
+/// Builds an ingress rule that allows `from` to reach `ports`. An empty `from` allows all sources.
 fn rule(
     from: Vec<NetworkPolicyPeer>,
     ports: impl IntoIterator<Item = u16>,
@@ -110,12 +110,12 @@ fn rule(
     }
 }
 
-/// A port that a person set.
+/// Returns the port number that the user set for `key` in `spec.config`.
 fn port_of(ensemble: &ValidatedEnsemble, key: &str) -> Option<u16> {
     setting(&ensemble.config, key)?.trim().parse().ok()
 }
 
-/// The port of Apache's provider of metrics, where it was asked for.
+/// Returns the port of the Apache-style metrics provider, if `spec.config` enables one.
 fn metrics_port(ensemble: &ValidatedEnsemble) -> Option<u16> {
     setting(&ensemble.config, "metricsProvider.className")?;
     port_of(ensemble, "metricsProvider.httpPort").or(Some(METRICS_PORT))

@@ -1,5 +1,5 @@
-//! The PodDisruptionBudgets: a drain may take one voter at a time, and a part of the observers. The
-//! operator itself asks its own planner, not the budgets.
+//! Builds the PodDisruptionBudgets: a drain may evict one voter at a time, and a fraction of the observers. The
+//! operator's own restarts are limited by its planner, not by these budgets.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -9,17 +9,16 @@ use super::labels::{self, Role};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Of the observers, as many may be away as a rollout may restart at once.
+/// `maxUnavailable` for observers: the same fraction that a rollout restarts at once.
 const OBSERVERS_AWAY_MAX: &str = "25%";
 
-/// Whether voters have a budget, where `members` of them are in the config: not for a single one, where
-/// any budget would either say nothing or block drains for ever. Where there will be more, it is there
-/// from the beginning.
+/// Whether the voters need a PodDisruptionBudget, given `members` voters in the current config. For a single voter, a
+/// budget would either have no effect or block drains forever. An ensemble that is scaling up gets one immediately.
 pub(in crate::ensemble) fn for_voters(ensemble: &ValidatedEnsemble, members: usize) -> bool {
     ensemble.replicas > 1 || members > 1
 }
 
-/// Returns the budget of the voters, where they have one.
+/// Builds the voters' PodDisruptionBudget; `None` for a single voter.
 pub(super) fn voters(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
@@ -30,7 +29,7 @@ pub(super) fn voters(
     })
 }
 
-/// Returns the budget of all observers together, where there are some.
+/// Builds one PodDisruptionBudget for the observers of all zones; `None` if no observer zone is configured.
 pub(super) fn observers(ensemble: &ValidatedEnsemble) -> Option<PodDisruptionBudget> {
     (!ensemble.observers.groups.is_empty()).then(|| {
         let away = IntOrString::String(OBSERVERS_AWAY_MAX.to_owned());
@@ -53,7 +52,8 @@ fn budget(
                 match_labels: Some(labels::selected(ensemble, role, None)),
                 ..LabelSelector::default()
             }),
-            // A server that is unready in an election must not be evicted as if it did not count.
+            // A server that is briefly unready during an election still counts, so its eviction must respect the
+            // budget.
             unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),

@@ -1,10 +1,10 @@
-//! Lines of `zoo.cfg`, which is a file of `java.util.Properties`: what servers read is what was meant, whatever
-//! is in it. A backslash at the end of a value would else take the next line into it.
+//! Escapes `zoo.cfg` lines in the `java.util.Properties` format, so that servers read back any key and value as given.
+//! Unescaped, a trailing backslash would pull the next line into the value.
 //!
-//! Text that needs no escaping stays as it is, byte for byte: another file would restart every server. Nor is
-//! white space around a value escaped, since servers cut it off in any case.
+//! Text that needs no escaping is left byte for byte, because a change to the file would restart every server.
+//! Whitespace around a value is not escaped, since servers trim it anyway.
 
-/// Returns the line of a setting.
+/// Returns the escaped `key=value` line, without a line break.
 pub(super) fn line(key: &str, value: &str) -> String {
     format!(
         "{}={}",
@@ -13,7 +13,7 @@ pub(super) fn line(key: &str, value: &str) -> String {
     )
 }
 
-/// The text with a backslash before each of these, too.
+/// Escapes line breaks, backslashes, non-ASCII characters and the characters in `special`.
 fn escaped(text: &str, special: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -23,7 +23,7 @@ fn escaped(text: &str, special: &str) -> String {
             '\\' => out.push_str("\\\\"),
             c if special.contains(c) => out.extend(['\\', c]),
             c if c.is_ascii() => out.push(c),
-            // Java reads such a file as Latin-1, and counts in UTF-16.
+            // Java reads properties files as Latin-1, so write other characters as escaped UTF-16 code units.
             c => {
                 for unit in c.encode_utf16(&mut [0; 2]) {
                     out.push_str(&format!("\\u{unit:04x}"));
@@ -68,7 +68,8 @@ mod tests {
         assert_eq!(line("#a b=:", "1"), "\\#a\\ b\\=\\:=1");
     }
 
-    /// Any text, of characters that mean something in such a file, and of others.
+    /// Generates a short random string that mixes properties-file metacharacters with ordinary and non-ASCII
+    /// characters.
     fn text(dice: &mut Dice) -> String {
         let characters: Vec<char> = "\\\\\\\n\r\t =:#!un0a4\u{c}é語\u{1f600}".chars().collect();
         (0..dice.below(8))
@@ -76,7 +77,7 @@ mod tests {
             .collect()
     }
 
-    /// `QUORATE_SEED` chooses another seed.
+    /// Round-trips random settings through the server's parser. Set `QUORATE_SEED` to change the seed.
     #[test]
     fn servers_read_back_what_was_written() {
         let seed = std::env::var("QUORATE_SEED").ok();
@@ -99,7 +100,7 @@ mod tests {
         }
     }
 
-    /// What servers read of the file: the value of each key, whose name is without its prefix.
+    /// Parses the generated `zoo.cfg` as a server would, and strips the `zookeeper.` prefix from the keys.
     fn read(ensemble: &ValidatedEnsemble) -> Vec<(String, String)> {
         let config = config_map(ensemble, &ensemble.founders(), &Zones::default());
         let file = config.data.unwrap().remove(FILE_NAME).unwrap();
@@ -109,7 +110,8 @@ mod tests {
             .collect()
     }
 
-    /// Whatever a person sets, in whichever spelling, is refused or leaves what the operator wrote.
+    /// A user's setting, with or without the `zookeeper.` prefix, is either rejected or leaves the operator's settings
+    /// intact.
     #[test]
     fn no_setting_of_a_person_changes_one_of_the_operator() {
         let known = read(&valid_with_tls(None));
@@ -130,7 +132,8 @@ mod tests {
             object.spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Require, None));
             for _ in 0..3 {
                 let (key, _) = dice.of(&ours).unwrap();
-                // Beside the keys of the operator, those that stand just before them in the file.
+                // Also try a key that sorts just before the operator's, where a trailing backslash could swallow its
+                // line.
                 let before = format!("{}0", key.get(..key.len() - 1).unwrap());
                 let key = dice.of(&[key, &before]).unwrap();
                 let prefix = dice.of(&["", "zookeeper."]).unwrap();

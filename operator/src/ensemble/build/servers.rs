@@ -1,5 +1,4 @@
-//! In what the sets of servers of one ensemble differ: those that vote, the observers of each zone, and the one whose
-//! files are backed up.
+//! The differences between an ensemble's StatefulSets: the voters, the observers of each zone, and the backup observer.
 
 use std::collections::BTreeMap;
 
@@ -20,32 +19,32 @@ use crate::ensemble::validate::observers::ObserverGroup;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 
-/// Zones and nodes that are needed at least where the spread is required.
+/// `minDomains` of the topology spread constraints when `voters.spread` is `Required`.
 const DOMAINS_MIN: i32 = 3;
 
-/// What a config hash ends in whose template takes tainted nodes for no places. Those of earlier operators have it not:
-/// they stay as they are until something else changes them.
+/// Config hash suffix that marks a pod template with `nodeTaintsPolicy: Honor`. Templates from older operator versions
+/// lack it, and are kept until something else changes them.
 const HONORS_TAINTS: &str = "-taints";
 
-/// Label of nodes with their zone.
+/// The well-known node label for the availability zone.
 const NODE_ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// Label of nodes with their name.
+/// The well-known node label for the host name.
 const NODE_NAME_LABEL: &str = "kubernetes.io/hostname";
 
-/// A set of servers that are alike but for their ids.
+/// A group of servers that share one StatefulSet and differ only in their ids.
 #[derive(Clone, Copy, Debug)]
 pub enum Servers<'a> {
-    /// Those that vote.
+    /// The voting members of the ensemble.
     Voters,
     /// The observers of a zone.
     Observers(&'a ObserverGroup),
-    /// The one that observes for the backup.
+    /// The single observer whose files are backed up.
     Backup,
 }
 
 impl Servers<'_> {
-    /// Name of the StatefulSet.
+    /// Returns the name of this group's StatefulSet.
     pub(in crate::ensemble) fn set_name(self, ensemble: &ValidatedEnsemble) -> String {
         match self {
             Self::Voters => ensemble.voter_set_name(),
@@ -63,17 +62,17 @@ impl Servers<'_> {
         }
     }
 
-    /// Whether they never get a vote.
+    /// Whether the servers of this group run as observers and never vote.
     pub(super) fn observe(self) -> bool {
         matches!(self, Self::Observers(_) | Self::Backup)
     }
 
-    /// Whether Services send clients to them.
+    /// Whether Services route clients to the servers of this group.
     pub(super) fn take_clients(self) -> bool {
         !matches!(self, Self::Backup)
     }
 
-    /// Labels of the pods.
+    /// Returns the labels that the operator sets on this group's pods.
     pub(super) fn labels(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
         match self {
             Self::Voters => labels::pod(ensemble, Role::Voter, None),
@@ -82,7 +81,7 @@ impl Servers<'_> {
         }
     }
 
-    /// The labels by which the StatefulSet finds them.
+    /// Returns the labels in the selector of this group's StatefulSet.
     pub(super) fn selected(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
         match self {
             Self::Voters => labels::selected(ensemble, Role::Voter, None),
@@ -91,7 +90,7 @@ impl Servers<'_> {
         }
     }
 
-    /// What a person added to the pods. Where voters can run, so can a server with the same data.
+    /// Returns the user's pod template for this group. The backup observer uses the voters', as it holds the same data.
     pub(super) fn additions(self, ensemble: &ValidatedEnsemble) -> &Template {
         match self {
             Self::Voters | Self::Backup => &ensemble.template,
@@ -99,7 +98,7 @@ impl Servers<'_> {
         }
     }
 
-    /// CPU and memory.
+    /// Returns the CPU and memory requests and limits of the server container.
     pub(super) fn resources(self, ensemble: &ValidatedEnsemble) -> Option<ResourceRequirements> {
         match self {
             Self::Voters | Self::Backup => ensemble.resources.clone(),
@@ -107,7 +106,7 @@ impl Servers<'_> {
         }
     }
 
-    /// Labels that a node must have: observers are where their clients are.
+    /// Returns the pods' `nodeSelector`: the user's, plus the zone label that pins observers to their zone.
     pub(super) fn node_selector(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
         let mut labels = self.additions(ensemble).node_selector.clone();
         if let Self::Observers(group) = self {
@@ -116,7 +115,8 @@ impl Servers<'_> {
         labels
     }
 
-    /// Returns the config hash of a template of today with settings of this revision.
+    /// Returns the config hash for a new pod template: the settings `revision`, plus a suffix if the template honors
+    /// taints.
     pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
         match self.spreads_strictly(ensemble) {
             true => revision + HONORS_TAINTS,
@@ -124,7 +124,8 @@ impl Servers<'_> {
         }
     }
 
-    /// Whether a template with this config hash is otherwise than one of today for the same spec.
+    /// Whether `config_hash` marks a pod template from an older operator version, which differs from what this version
+    /// builds for the same spec.
     pub(in crate::ensemble) fn is_earlier(
         self,
         ensemble: &ValidatedEnsemble,
@@ -134,14 +135,16 @@ impl Servers<'_> {
         is_earlier(config_hash) || lacks_taints
     }
 
-    /// Whether a pod waits for a node rather than share a zone or a node.
+    /// Whether a pod stays pending rather than violate the spread over zones and nodes.
     fn spreads_strictly(self, ensemble: &ValidatedEnsemble) -> bool {
         matches!(self, Self::Voters) && ensemble.spread == Spread::Required
     }
 
-    /// Voters are spread over zones and nodes, as strictly as was asked for; observers over the nodes of
-    /// their zone, as far as there are some; the backup's server is beside as few others as can be. An
-    /// ensemble starts on a cluster of one node or one zone, and its status says where its voters are.
+    /// Builds the topology spread constraints. Voters spread over zones and nodes as strictly as `voters.spread` says.
+    /// Observers prefer different nodes of their zone, and the backup observer prefers nodes with few other servers.
+    ///
+    /// Unless the spread is `Required`, an ensemble also starts on a single node or zone; its status reports the
+    /// placement.
     pub(super) fn spread(
         self,
         ensemble: &ValidatedEnsemble,
@@ -151,9 +154,10 @@ impl Servers<'_> {
         let over = |topology_key: &str, strictly: bool| TopologySpreadConstraint {
             topology_key: topology_key.to_owned(),
             max_skew: 1,
-            // Without it, a cluster of one zone would count as evenly spread.
+            // Without `minDomains`, a single-zone cluster would count as evenly spread.
             min_domains: strictly.then_some(DOMAINS_MIN),
-            // A node that takes no voter would count as one without any, and keep others from a second one.
+            // By default a tainted node counts as a domain with zero voters, which would limit all other domains to
+            // one.
             node_taints_policy: (strictly && honors_taints).then(|| "Honor".to_owned()),
             when_unsatisfiable: if strictly {
                 "DoNotSchedule".to_owned()
@@ -178,7 +182,7 @@ impl Servers<'_> {
                 ]
             }
             Self::Observers(_) => vec![over(NODE_NAME_LABEL, false)],
-            // The constraints in its template are meant for the voters.
+            // The backup observer shares the voters' template, but the user's spread constraints apply only to voters.
             Self::Backup => return vec![over(NODE_NAME_LABEL, false)],
         };
         let given = &self.additions(ensemble).topology_spread_constraints;
@@ -191,7 +195,7 @@ impl Servers<'_> {
         constraints
     }
 
-    /// The claim templates, with these sizes. Observers have none.
+    /// Builds the `volumeClaimTemplates` with the sizes in `claims`. Empty for zone observers, which use an `emptyDir`.
     pub(super) fn claims(
         self,
         ensemble: &ValidatedEnsemble,
@@ -221,7 +225,7 @@ impl Servers<'_> {
         ensemble.volume_specs().zip(sizes).map(claim).collect()
     }
 
-    /// The volume that lives as long as the pod: of observers, whose data is a copy.
+    /// Returns the `emptyDir` data volume of zone observers, whose data is only a copy; `None` for other groups.
     pub(super) fn ephemeral(self, ensemble: &ValidatedEnsemble) -> Option<Volume> {
         let Self::Observers(_) = self else {
             return None;

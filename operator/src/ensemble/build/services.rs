@@ -1,5 +1,4 @@
-//! The Services: one for the servers among themselves, one for clients, one for those of each zone that
-//! has observers, and the listeners.
+//! Builds the Services: the headless peer Service, the client Service, one per observer zone, and one per listener.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,8 @@ use super::labels::{self, Role};
 use super::tls;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Gives each pod a DNS name from its start on: servers must find each other to become ready.
+/// Builds the headless Service. It publishes pods that are not ready, because servers must find each other to become
+/// ready.
 pub(super) fn peers(ensemble: &ValidatedEnsemble) -> Service {
     Service {
         metadata: labels::metadata(ensemble, ensemble.peers_name()),
@@ -32,19 +32,19 @@ pub(super) fn peers(ensemble: &ValidatedEnsemble) -> Service {
     }
 }
 
-/// Sends clients to voters that are ready.
+/// Builds the client Service, which routes to ready voters.
 pub(super) fn client(ensemble: &ValidatedEnsemble) -> Service {
     let selector = labels::voter_labels(ensemble);
     for_clients(ensemble, ensemble.client_name(), selector)
 }
 
-/// Sends clients of a zone to the observers there that are ready.
+/// Builds the Service that routes to the ready observers of one zone.
 pub(super) fn zone(ensemble: &ValidatedEnsemble, zone: &str) -> Service {
     let selector = labels::selected(ensemble, Role::Observer, Some(zone));
     for_clients(ensemble, ensemble.observer_set_name(zone), selector)
 }
 
-/// Leads clients to the servers of a listener that are ready.
+/// Builds the Service for an entry of `spec.listeners`, which routes to ready voters, observers or both.
 pub(super) fn listener(ensemble: &ValidatedEnsemble, listener: &Listener) -> Service {
     let selector = match listener.servers {
         ListenerServers::Voters => labels::voter_labels(ensemble),
@@ -94,7 +94,8 @@ fn for_clients(
     }
 }
 
-/// The servers listen on both families. Among themselves they use the cluster's primary one.
+/// Returns the `ipFamilyPolicy` of client Services. Servers listen on IPv4 and IPv6; peer traffic uses the cluster's
+/// primary family.
 fn ip_family_policy(ensemble: &ValidatedEnsemble) -> Option<String> {
     (ensemble.client_service.dual_stack).then(|| "PreferDualStack".to_owned())
 }

@@ -1,7 +1,8 @@
-//! The StatefulSet of a group of servers and the template of their pods.
+//! Builds the StatefulSet and the pod template of a server group.
 //!
-//! `Parallel`, because voters need each other to become ready. `OnDelete`, because the operator
-//! restarts pods itself: a StatefulSet cannot know the leader and cannot undo a bad rollout.
+//! Pod management is `Parallel`, because voters need each other to become ready. The update strategy is `OnDelete`,
+//! because the operator restarts pods itself: the StatefulSet controller does not know the leader and cannot undo a bad
+//! rollout.
 
 use std::collections::BTreeMap;
 
@@ -27,30 +28,32 @@ use super::{
 };
 use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 
-/// Where the volume is mounted.
+/// Mount path of the data volume.
 pub(super) const DATA_DIR: &str = "/data";
 
-/// Where a separate log volume is mounted. All servers share one `zoo.cfg`, and for observers this is a plain directory.
+/// Mount path of the separate transaction log volume. All servers share one `zoo.cfg`, so on zone observers this is a
+/// plain subdirectory of the data volume.
 pub(super) const LOG_DIR: &str = "/data/txlog";
 
-/// Where the ConfigMap is mounted.
+/// Mount path of the ConfigMap with `zoo.cfg`.
 const CONF_DIR: &str = "/conf";
 
-/// Name of the container with the server.
+/// Name of the container that runs the server.
 pub(in crate::ensemble) const SERVER_CONTAINER: &str = "quorate";
 
-/// SIGTERM ends a server in order within 5 s. The rest is for a slow disk.
+/// Default termination grace period. A server shuts down within 5 s of SIGTERM; the rest allows for a slow disk.
 const GRACE_PERIOD_S: i32 = 30;
 
-/// Annotation that makes settings that need a restart a changed template, so that pods get restarted.
+/// Pod annotation with the fingerprint of the settings that require a restart. Changing one of them changes the
+/// template, which triggers a rollout.
 pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fingerprint";
 
-/// Annotation of pods: the settings that were to be taken without a restart when the first template was made, or
-/// the last one for servers that take none while they run.
+/// Pod annotation with the config hash: the revision of the runtime settings when the template was first created. If
+/// the servers cannot reload settings, it is updated to the latest revision, which restarts them.
 pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-revision";
 
-/// Returns the set with so many pods, this config hash, and the settings that its pods were made with; the claims are
-/// for those servers that have any.
+/// Builds the StatefulSet of a server group. `known` holds the per-setting hashes for its existing pods. `claims` is
+/// ignored for groups without persistent volumes.
 pub(super) fn set(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
@@ -101,7 +104,7 @@ pub(super) fn set(
     }
 }
 
-/// Returns the template of the pods, with this config hash.
+/// Builds the pod template of a server group. Any change to the result restarts the group's pods.
 pub(super) fn pod_template(
     ensemble: &ValidatedEnsemble,
     servers: Servers<'_>,
@@ -134,7 +137,7 @@ pub(super) fn pod_template(
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            // The server never talks to Kubernetes. Clouds give tokens of their own to those of a service account.
+            // The server never calls the Kubernetes API. Cloud workload identity injects its own token.
             automount_service_account_token: Some(false),
             service_account_name: (parts.service_account)
                 .or(additions.service_account_name.clone()),
@@ -175,7 +178,7 @@ fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, config_hash: &str
 
 fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Container {
     let conf_file = format!("{CONF_DIR}/{}", config_map::FILE_NAME);
-    // The image's entry point is the server; the kubelet expands $(POD_NAME), not a shell.
+    // The image's entry point is the server binary; the kubelet, not a shell, expands $(POD_NAME).
     let host = ensemble.host_of("$(POD_NAME)");
     let id_base = servers.id_base().to_string();
     let args = [
@@ -205,20 +208,20 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
         ),
         ports: Some(container_ports(ensemble, servers)),
         resources: servers.resources(ensemble),
-        // Replaying a long log may take minutes: up to 10 of them before the kubelet gives up.
+        // Replaying a long transaction log can be slow, so allow 10 minutes for startup.
         startup_probe: Some(probe("admin", "/livez", 2, 300)),
         liveness_probe: Some(probe("admin", "/livez", 10, 3)),
-        // The server bridges an election itself (10 s), so one failure is a real one.
+        // The server stays ready for 10 s during an election, so a single failed probe is a real failure.
         readiness_probe: Some(probe("admin", "/readyz", 2, 1)),
         security_context: Some(restricted()),
-        // The last words of a server that refuses to start reach the status of the ensemble.
+        // Use the log tail as the termination message, so that a startup error appears in the ensemble's status.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: Some(mounts(ensemble, servers)),
         ..Container::default()
     }
 }
 
-/// What a container of ours may do: nothing that needs a privilege.
+/// Returns the security context for all containers: non-root, read-only root file system, no capabilities.
 pub(super) fn restricted() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
@@ -232,7 +235,7 @@ pub(super) fn restricted() -> SecurityContext {
     }
 }
 
-/// A variable with the name of the pod.
+/// Builds an environment variable that the downward API sets to the pod's name.
 pub(super) fn pod_name(variable: &str) -> EnvVar {
     EnvVar {
         name: variable.to_owned(),
@@ -247,7 +250,7 @@ pub(super) fn pod_name(variable: &str) -> EnvVar {
     }
 }
 
-/// A field of a pod; an empty one is not written, or the API server would give back another object.
+/// Returns `None` for an empty value. The API server drops empty fields, so the stored object would otherwise differ.
 pub(super) fn filled<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     (!is_empty(value)).then(|| value.clone())
 }
@@ -266,7 +269,8 @@ pub(super) fn probe(port: &str, path: &str, period_s: i32, failures: i32) -> Pro
     }
 }
 
-/// The ports by their names, by which Services find them: one without a name for clients gets none.
+/// Returns the named container ports. Services target ports by name, so the backup observer, which declares no client
+/// ports, receives no clients.
 fn container_ports(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<ContainerPort> {
     let others = [
         ("quorum", 2888),
@@ -291,7 +295,7 @@ fn mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount
     mounts
 }
 
-/// The data volume, and the log volume if these servers have one.
+/// Returns the mounts of the data volume and, if the group has one, the transaction log volume.
 pub(super) fn data_mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount> {
     let has_log = ensemble.log_storage.is_some() && !matches!(servers, Servers::Observers(_));
     let log = has_log.then(|| mount(LOG_VOLUME, LOG_DIR, None));

@@ -1,4 +1,4 @@
-//! What TLS is in the objects: ports, settings, and the directory with the certificate.
+//! The TLS parts of the generated objects: ports, `zoo.cfg` settings and the certificate volume.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
 use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
@@ -8,16 +8,16 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
-/// Where the Secret is mounted: as a whole directory, for the kubelet brings no renewal to single files.
+/// Mount path of the TLS Secret. It is mounted as a directory because the kubelet does not update `subPath` mounts.
 pub(super) const TLS_DIR: &str = "/tls";
 
-/// Name of the volume with the Secret.
+/// Name of the pod volume with the TLS Secret.
 pub(super) const TLS_VOLUME: &str = "tls";
 
-/// Name of the port for clients with TLS.
+/// Name of the TLS client port.
 pub(in crate::ensemble) const SECURE_CLIENT: &str = "secure-client";
 
-/// Where clients connect, as name and number: plain, with TLS, or both.
+/// Returns the name and number of each enabled client port: plaintext, TLS, or both.
 pub(in crate::ensemble) fn client_ports(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, i32)> {
     let (plain, secure) = (("client", 2181), (SECURE_CLIENT, 2281));
     match ensemble.tls.client {
@@ -27,7 +27,7 @@ pub(in crate::ensemble) fn client_ports(ensemble: &ValidatedEnsemble) -> Vec<(&'
     }
 }
 
-/// The same for a listener.
+/// Returns the client ports that a listener exposes: all enabled ports, or only the TLS port if it requires TLS.
 pub(super) fn listener_ports(
     ensemble: &ValidatedEnsemble,
     wanted: ListenerTls,
@@ -36,13 +36,13 @@ pub(super) fn listener_ports(
     ports.filter(move |(name, _)| wanted == ListenerTls::Allow || *name == SECURE_CLIENT)
 }
 
-/// Settings that a user may override.
+/// Returns the default TLS settings, which `spec.config` may override.
 pub(super) fn defaults(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'static str)> {
     let mut settings = Vec::new();
     if ensemble.tls.client != ClientTlsMode::Disabled {
         settings.push(("ssl.clientAuth", "none"));
     }
-    // The old Service leads both kinds of clients to one port, also after the migration.
+    // The old ensemble's Service routes plaintext and TLS clients to the same port, even after the migration.
     let old = ensemble.migration.as_ref();
     if ensemble.tls.client == ClientTlsMode::Allow
         && old.is_some_and(MigrationSpec::has_unified_port)
@@ -52,7 +52,8 @@ pub(super) fn defaults(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     settings
 }
 
-/// The settings of TLS; none without it, so that ensembles without it are not restarted for it.
+/// Returns the TLS settings that the operator owns. Empty without TLS, so that ensembles without TLS are not restarted
+/// for them.
 pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'static str)> {
     let mut settings = Vec::new();
     if ensemble.tls.client != ClientTlsMode::Disabled {
@@ -82,24 +83,27 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
             ("ssl.quorum.keyStore.location", TLS_DIR),
             ("ssl.quorum.trustStore.location", TLS_DIR),
             ("ssl.quorum.clientAuth", "need"),
-            // With fips-mode, whoever has a certificate of the authority would pass for any server.
+            // Verify host names strictly, or any certificate from the CA could impersonate any server.
+            // `fips-mode=false` and the explicit `hostnameVerification` each disable the exception for X.509 v1
+            // certificates.
             ("fips-mode", "false"),
             ("ssl.quorum.hostnameVerification", "true"),
-            // A pod's address has no name before it is ready, so that nothing could be looked up.
+            // A pod's IP has no reverse DNS entry before the pod is ready, so a connecting peer's name cannot be
+            // verified.
             ("ssl.quorum.clientHostnameVerification", "false"),
         ]);
     }
     settings
 }
 
-/// The directory with certificate, key and authorities, where there is TLS, for a template with this config hash.
-/// Earlier operators mounted the whole Secret.
+/// Builds the volume with the certificate, key and CA bundle; `None` without TLS. For a legacy `config_hash` it mounts
+/// the whole Secret, as older operator versions did.
 pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
     ensemble.tls.is_configured().then(|| Volume {
         name: TLS_VOLUME.to_owned(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(ensemble.tls_secret_name()),
-            // The group of the pod reads it, and nobody else.
+            // Not world-readable: the server reads the key through the pod's `fsGroup`.
             default_mode: Some(0o440),
             items: (!is_earlier(config_hash)).then(|| fields(ensemble)),
             ..SecretVolumeSource::default()
@@ -108,8 +112,8 @@ pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<
     })
 }
 
-/// The fields that servers read: a Secret that a person names may have others, which are none of their business.
-/// A pod waits for each field that is listed, so that the authorities are where they are needed only.
+/// Lists the Secret keys to mount; a user-provided Secret may hold others that servers must not see. `ca.crt` is listed
+/// only if needed, because a pod does not start while a listed key is missing.
 fn fields(ensemble: &ValidatedEnsemble) -> Vec<KeyToPath> {
     let authorities = ensemble.needs_authorities().then_some(AUTHORITIES);
     let fields = [CERTIFICATE, KEY].into_iter().chain(authorities);

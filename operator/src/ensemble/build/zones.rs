@@ -1,22 +1,22 @@
-//! The zones of the servers, as their settings have them.
+//! The availability zone of each server, as written to `zoo.cfg`.
 
 use std::collections::BTreeMap;
 
-/// Longest name, characters: what Kubernetes allows in a label.
+/// Maximum length of a zone name: the Kubernetes limit for a label value.
 const NAME_LEN_MAX: usize = 63;
 
-/// Zones by server id.
+/// The availability zone of each server, by server id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones(BTreeMap<u8, String>);
 
 impl Zones {
-    /// Leaves out the names with which a server would not start.
+    /// Creates the map, dropping invalid zone names, which would prevent a server from starting.
     pub fn new(mut zones: BTreeMap<u8, String>) -> Self {
         zones.retain(|_, name| is_name(name));
         Self(zones)
     }
 
-    /// Each server with its zone.
+    /// Iterates over the pairs of server id and zone name.
     pub fn iter(&self) -> impl Iterator<Item = (u8, &str)> {
         self.0.iter().map(|(id, zone)| (*id, zone.as_str()))
     }

@@ -1,5 +1,5 @@
-//! Asks cert-manager for the certificate of the servers, where an issuer is to sign it: by a `Certificate`,
-//! a kind that the cluster may not have.
+//! Requests the server certificate from cert-manager through a `Certificate` object, when `tls.issuerRef` is set. The
+//! cert-manager CRDs may not be installed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Api;
@@ -13,10 +13,10 @@ use crate::ensemble::build;
 use crate::ensemble::error::{Called, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Characters of what cert-manager says that are repeated at most.
+/// Maximum number of characters of a cert-manager message that are copied into the ensemble's status.
 const MESSAGE_LEN_MAX: usize = 512;
 
-/// What a certificate is to be, as far as the operator has a say in it.
+/// The fields of a cert-manager `Certificate` spec that the operator sets.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[kube(
     group = "cert-manager.io",
@@ -29,7 +29,7 @@ const MESSAGE_LEN_MAX: usize = 512;
 )]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RequestSpec {
-    /// The Secret that it is put into.
+    /// The Secret in which cert-manager stores the issued certificate.
     secret_name: String,
     #[serde(default)]
     dns_names: Vec<String>,
@@ -40,7 +40,7 @@ pub(super) struct RequestSpec {
     private_key: PrivateKey,
 }
 
-/// The key of a certificate.
+/// The `privateKey` options of a cert-manager `Certificate`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PrivateKey {
@@ -49,14 +49,14 @@ struct PrivateKey {
     rotation_policy: String,
 }
 
-/// How far cert-manager is.
+/// The status of a cert-manager `Certificate`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RequestStatus {
     #[serde(default)]
     conditions: Vec<RequestCondition>,
 }
 
-/// What it says.
+/// A status condition of a cert-manager `Certificate`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct RequestCondition {
@@ -66,20 +66,20 @@ struct RequestCondition {
     message: String,
 }
 
-/// What was found of the request for a certificate.
+/// The observed state of the ensemble's cert-manager `Certificate` object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requested {
-    /// The cluster has no such kind: cert-manager is not there.
+    /// The `Certificate` CRD does not exist, so cert-manager is not installed.
     NoKind,
-    /// Nothing was asked for.
+    /// The `Certificate` object does not exist yet.
     Absent,
-    /// Something else was asked for.
+    /// The `Certificate` object exists, but its spec differs from the desired one.
     Different,
-    /// It was asked for. What cert-manager says about it, where it is not ready.
+    /// The `Certificate` object has the desired spec. Holds cert-manager's message if it is not ready.
     AsWanted(Option<String>),
 }
 
-/// What is to be asked for; `None` where no issuer is to sign.
+/// Builds the desired cert-manager `Certificate`; `None` if the ensemble uses no issuer.
 pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
     let issuer = ensemble.tls.issuer()?;
     let name = ensemble.tls_secret_name();
@@ -90,7 +90,7 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
             secret_name: name,
             dns_names: names::wanted(ensemble).into_iter().collect(),
             issuer_ref: issuer.clone(),
-            // Servers are clients of each other.
+            // Servers also connect to each other as TLS clients, so they need `client auth`.
             usages: words(&[
                 "digital signature",
                 "key encipherment",
@@ -107,11 +107,11 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
     })
 }
 
-/// Looks at the request, with its metadata, where there is one.
+/// Fetches the ensemble's cert-manager `Certificate`, and returns its state and, if it exists, its metadata.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if the API request fails with anything but 404.
 pub(super) async fn look(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -124,11 +124,11 @@ pub(super) async fn look(
     }
 }
 
-/// Returns the metadata of a request; `None` where there is none.
+/// Fetches the metadata of a cert-manager `Certificate`; `None` if it does not exist.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if the API request fails with anything but 404.
 pub(super) async fn metadata(
     client: &Client,
     namespace: &str,
@@ -142,7 +142,7 @@ pub(super) async fn metadata(
     }
 }
 
-/// The API server names an object that is not there; of a kind it says that there is no such page.
+/// Distinguishes a missing object from a missing CRD: only the 404 for an object has a name in its details.
 fn missing(status: &Status) -> Requested {
     let details = status.details.as_ref();
     if details.is_some_and(|details| !details.name.is_empty()) {
@@ -152,7 +152,7 @@ fn missing(status: &Status) -> Requested {
     }
 }
 
-/// Whether it is what is wanted, and what cert-manager says.
+/// Compares an existing `Certificate` with the desired spec, and extracts cert-manager's message if it is not ready.
 fn judge(ensemble: &ValidatedEnsemble, found: &Request) -> Requested {
     let wanted = wanted(ensemble);
     let mut spec = found.spec.clone();
@@ -169,7 +169,7 @@ fn judge(ensemble: &ValidatedEnsemble, found: &Request) -> Requested {
     )
 }
 
-/// The request over the version that was seen.
+/// Builds the desired `Certificate` with the observed `resourceVersion`, for optimistic concurrency.
 pub(super) fn make(ensemble: &ValidatedEnsemble, seen: Option<&String>) -> Option<Request> {
     let mut request = wanted(ensemble)?;
     request.meta_mut().resource_version = seen.cloned();

@@ -1,4 +1,4 @@
-//! What the certificates mean for the ensemble, as a condition. Pure.
+//! Derives the `CertificatesValid` condition from the observed certificates. Does no IO.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{PeerTlsMode, condition_type};
@@ -11,16 +11,17 @@ use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::CertificateSource;
 
-/// A certificate that somebody else keeps and that ends sooner than this is called short-lived: whoever
-/// should have renewed it did not. Seconds.
+/// Remaining lifetime, in seconds, below which an externally managed certificate is reported as `EndsSoon`: its renewal
+/// is overdue.
 const SHORT_S: i64 = 3 * 86_400;
 
-/// Whether servers can start with what is there: there is no TLS, or a certificate that fits.
+/// Whether servers can start as far as TLS is concerned: TLS is off, or a suitable certificate exists.
 pub fn usable(ensemble: &ValidatedEnsemble, seen: Option<&Certificates>) -> bool {
     !ensemble.tls.is_on() || usable_leaf(ensemble, seen).is_ok()
 }
 
-/// Returns the condition; `None` without TLS. Its message stays the same as long as the certificate does.
+/// Returns the `CertificatesValid` condition; `None` without TLS. The message uses absolute times, so it does not
+/// change on every reconcile.
 pub fn condition(
     ensemble: &ValidatedEnsemble,
     seen: Option<&Certificates>,
@@ -76,7 +77,8 @@ pub fn condition(
     })
 }
 
-/// The certificate, if servers can start with it, or the reason and what to do.
+/// Returns the server certificate if servers can start with it; otherwise a condition reason and a message with the
+/// remedy.
 fn usable_leaf<'a>(
     ensemble: &ValidatedEnsemble,
     seen: Option<&'a Certificates>,
@@ -91,7 +93,7 @@ fn usable_leaf<'a>(
         );
         return Err(("SecretRefused", message));
     }
-    // What an issuer signed before somebody forbade to ask it is used further.
+    // A certificate that was requested before its issuer or host name became forbidden stays in use.
     let request = seen.and_then(|seen| seen.request.as_ref());
     let asked = matches!(request, Some(Requested::AsWanted(_) | Requested::Different));
     if let Some(forbidden) = ensemble.forbidden.as_ref().filter(|_| !asked) {
@@ -140,7 +142,7 @@ fn usable_leaf<'a>(
     }
 }
 
-/// Why there is no certificate of an issuer yet.
+/// Returns the condition reason and message that explain why cert-manager has not issued the certificate yet.
 fn waits_for_issuer(secret: &str, request: Option<&Requested>) -> (&'static str, String) {
     match request {
         Some(Requested::NoKind) => (
@@ -163,7 +165,7 @@ fn waits_for_issuer(secret: &str, request: Option<&Requested>) -> (&'static str,
     }
 }
 
-/// A server that the others would not accept.
+/// Returns a server host name that the certificate does not cover, so peers would reject it; `None` without peer TLS.
 fn unnamed(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
     if ensemble.tls.peer == PeerTlsMode::Disabled {
         return None;

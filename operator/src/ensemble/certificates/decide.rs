@@ -1,4 +1,4 @@
-//! What is to be made, and why. Pure: the present is an input.
+//! Decides when to issue or renew the CA and the server certificate. Pure: the current time is a parameter.
 
 use std::collections::BTreeSet;
 
@@ -7,42 +7,42 @@ use k8s_openapi::jiff::Timestamp;
 use super::cert_manager::Requested;
 use super::read::{Certificate, Certificates, Leaf, Seen};
 
-/// How long an authority that is new has to be trusted before anything that it signed is shown: the
-/// kubelets bring it to the servers within two minutes.
+/// Seconds that a new CA must be in the CA bundle before servers present a certificate that it signed. Kubelets
+/// propagate the updated Secret within two minutes.
 const PROPAGATION_S: i64 = 300;
 
-/// Something that is to be made now.
+/// The next step in maintaining an ensemble's certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// A new authority.
+    /// Create a new self-signed CA.
     Authority(Cause),
-    /// The authorities that are trusted: the present one, beside those that are.
+    /// Add the current CA to the bundle of trusted CAs, keeping the previous ones.
     Trust,
-    /// A new certificate for the servers.
+    /// Issue a new server certificate from the operator's CA.
     Certificate(Cause),
-    /// The request to cert-manager for a certificate.
+    /// Create or update the cert-manager `Certificate` object.
     Request,
 }
 
-/// Why something new is made.
+/// The reason for issuing a new CA or server certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// There is none.
+    /// The Secret with the certificate does not exist.
     Missing,
-    /// What is there is of no use.
+    /// The existing certificate or key cannot be parsed, or they do not match.
     Unusable,
-    /// It has ended.
+    /// The existing certificate has expired.
     Ended,
-    /// Two thirds of its lifetime are over.
+    /// Two thirds of the existing certificate's lifetime have passed.
     Ageing,
-    /// The ensemble has names that are not in it.
+    /// The existing certificate lacks some of the ensemble's DNS names.
     Names,
-    /// Another authority is the present one.
+    /// The existing certificate was not signed by the current CA.
     Authority,
 }
 
 impl Cause {
-    /// As part of a sentence.
+    /// Describes the cause as a clause for an event message.
     pub fn text(self) -> &'static str {
         match self {
             Self::Missing => "there was none",
@@ -56,7 +56,7 @@ impl Cause {
 }
 
 impl Due {
-    /// The reason as a constant, for events and metrics.
+    /// Returns the CamelCase reason for events and metrics.
     pub fn reason(self) -> &'static str {
         match self {
             Self::Authority(_) => "AuthorityIssued",
@@ -66,7 +66,7 @@ impl Due {
         }
     }
 
-    /// A sentence for people.
+    /// Describes the action in a message for users.
     pub fn text(self) -> String {
         match self {
             Self::Authority(cause) => format!("creating a new CA: {}", cause.text()),
@@ -87,9 +87,10 @@ impl Due {
     }
 }
 
-/// Decides what the operator has to make now of what it keeps itself; each time one thing. An authority
-/// that follows another one is trusted first, beside it, and signs when everybody has heard of it: servers
-/// that have it and servers that have not must let each other in all the time.
+/// Returns the next action for operator-issued certificates, one step at a time.
+///
+/// CA rotation has two phases: the new CA is first added to the bundle next to the old one, and signs a certificate
+/// only after the bundle has propagated. Servers with old and new files thus accept each other throughout.
 pub(super) fn due(seen: &Certificates, names: &BTreeSet<String>, now: Timestamp) -> Option<Due> {
     let authority = match &seen.authority {
         Seen::Absent => Some(Cause::Missing),
@@ -106,7 +107,7 @@ pub(super) fn due(seen: &Certificates, names: &BTreeSet<String>, now: Timestamp)
     }
 }
 
-/// The same where an issuer is to sign: cert-manager has to be asked for what is wanted.
+/// Returns an action if the cert-manager `Certificate` object is missing or outdated.
 pub(super) fn request_due(seen: &Certificates) -> Option<Due> {
     match seen.request.as_ref()? {
         Requested::Absent | Requested::Different => Some(Due::Request),
@@ -114,7 +115,7 @@ pub(super) fn request_due(seen: &Certificates) -> Option<Due> {
     }
 }
 
-/// The same where there are an authority and a certificate.
+/// Returns the next action for an existing server certificate, given that the CA needs no renewal.
 fn due_after(leaf: &Leaf, names: &BTreeSet<String>, now: Timestamp) -> Option<Due> {
     let worn = worn(&leaf.certificate, now);
     if worn == Some(Cause::Ended) {
@@ -133,7 +134,7 @@ fn due_after(leaf: &Leaf, names: &BTreeSet<String>, now: Timestamp) -> Option<Du
         .map(Due::Certificate)
 }
 
-/// Why a certificate is not to be used for much longer, if so.
+/// Returns a cause if the certificate has expired or has reached its renewal time.
 fn worn(certificate: &Certificate, now: Timestamp) -> Option<Cause> {
     if now >= certificate.not_after {
         return Some(Cause::Ended);
@@ -141,7 +142,7 @@ fn worn(certificate: &Certificate, now: Timestamp) -> Option<Cause> {
     (now >= renewal(certificate)).then_some(Cause::Ageing)
 }
 
-/// When two thirds of the lifetime of a certificate are over.
+/// Returns the time at which two thirds of the certificate's lifetime have passed.
 pub(super) fn renewal(certificate: &Certificate) -> Timestamp {
     let (from, to) = (
         certificate.not_before.as_second(),

@@ -1,4 +1,4 @@
-//! Makes authorities and certificates: ECDSA P-256. This is where randomness comes in.
+//! Generates CA and server certificates with random ECDSA P-256 keys.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,28 +12,28 @@ use rcgen::{
 use super::read::end_of;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Lifetime of an authority: ten years. Seconds.
+/// Lifetime of a CA certificate in seconds: ten years.
 const AUTHORITY_LIFETIME_S: i64 = 10 * 365 * 86_400;
 
-/// Lifetime of a certificate of the servers: ninety days. Seconds.
+/// Lifetime of a server certificate in seconds: 90 days.
 const LEAF_LIFETIME_S: i64 = 90 * 86_400;
 
-/// How far clocks of servers and clients may be behind the operator's. Seconds.
+/// Seconds by which `notBefore` is backdated, to tolerate server and client clocks that lag the operator's.
 const CLOCK_SKEW_S: i64 = 300;
 
-/// Authorities that are trusted at the same time at most.
+/// Maximum number of CAs in the bundle of trusted CAs.
 const TRUSTED_MAX: usize = 3;
 
 /// Last line of a certificate in PEM form.
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
-/// A certificate and its private key, PEM. It is not to be printed.
+/// A certificate and its private key in PEM form. Has no `Debug`, so that the key cannot be logged.
 pub(super) struct Pair {
     pub(super) certificate: String,
     pub(super) key: String,
 }
 
-/// Makes an authority.
+/// Generates a self-signed CA certificate and its key.
 pub(super) fn authority(
     ensemble: &ValidatedEnsemble,
     now: Timestamp,
@@ -48,18 +48,17 @@ pub(super) fn authority(
     })
 }
 
-/// What every authority of the ensemble is called and may do.
+/// Returns the subject and key usages that all CA certificates of the ensemble share.
 fn authority_params(ensemble: &ValidatedEnsemble) -> CertificateParams {
     let mut params = CertificateParams::default();
-    // The name of a certificate may not be that of its authority.
+    // The CA's subject must differ from that of the server certificates it signs.
     params.distinguished_name = subject(ensemble, &format!("{} authority", ensemble.name));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 
-/// Makes a certificate of the servers, for both ends of a connection, that ends with its authority at the
-/// latest.
+/// Generates a server certificate for both server and client authentication. It expires no later than its CA.
 pub(super) fn leaf(
     ensemble: &ValidatedEnsemble,
     names: BTreeSet<String>,
@@ -90,7 +89,8 @@ pub(super) fn leaf(
     })
 }
 
-/// Returns the authorities that are trusted: the present one, and those of `former` that have not ended.
+/// Builds the PEM bundle of trusted CAs: `current` first, then the unexpired CAs of `former`, up to `TRUSTED_MAX` in
+/// total.
 pub(super) fn trusted(present: &str, former: &str, now: Timestamp) -> String {
     let mut all = with_end(present);
     let lasting = former
@@ -111,7 +111,8 @@ fn outlives(pem: &str, now: Timestamp) -> bool {
     end_of(pem).is_some_and(|end| end > now)
 }
 
-/// Whose certificate it is. A common name has 64 characters at most, and so has a namespace.
+/// Builds a certificate's subject. The namespace gets its own attribute, because a common name has at most 64
+/// characters.
 fn subject(ensemble: &ValidatedEnsemble, common_name: &str) -> DistinguishedName {
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, "Quorate");
@@ -120,7 +121,7 @@ fn subject(ensemble: &ValidatedEnsemble, common_name: &str) -> DistinguishedName
     name
 }
 
-/// Sets the first and the last second, both since 1970.
+/// Sets the validity period from Unix times in seconds, backdating the start by `CLOCK_SKEW_S`.
 fn set_validity(params: &mut CertificateParams, from: i64, to: i64) {
     let time = |seconds: i64| {
         let since_1970 = Duration::from_secs(u64::try_from(seconds).unwrap_or(0));

@@ -1,6 +1,6 @@
-//! Whose a Secret is that `tls.secretName` names. Whoever creates an ensemble chooses that name and the image that
-//! sees what is in the Secret, so that none of the operator's own may come there: with an authority's key anybody
-//! is any server. Pure.
+//! Prevents `tls.secretName` from referring to a Secret of the operator or of another ensemble. The author of an
+//! ensemble chooses both that name and the image that can read the Secret, and with a CA's key could impersonate any
+//! server. Does no IO.
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -11,16 +11,16 @@ use crate::ensemble::build::MANAGED_BY_SELECTOR;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::CERTIFICATE;
 
-/// Annotation of cert-manager: the request that a Secret was made for.
+/// Annotation in which cert-manager records the `Certificate` object that a Secret was issued for.
 const REQUEST_ANNOTATION: &str = "cert-manager.io/certificate-name";
 
-/// How the names of the operator's requests end.
+/// Name suffix of the cert-manager `Certificate` objects that the operator creates.
 const REQUEST_END: &str = "-tls-issued";
 
-/// How the name of the Secret with the operator's key ends, and the field that has it.
+/// Name suffix of the Secret with the operator's root key, and the field that holds the key.
 const OPERATOR_KEY: (&str, &str) = ("-key", "key");
 
-/// Returns why servers may not see a Secret, as the end of a sentence.
+/// Returns the reason why servers must not mount `secret`, phrased to follow "Secret NAME"; `None` if they may.
 pub(super) fn kept_for(ensemble: &ValidatedEnsemble, secret: &Secret) -> Option<String> {
     if let Some(other) = other_ensemble(ensemble, &secret.metadata) {
         return Some(other);
@@ -37,7 +37,7 @@ pub(super) fn kept_for(ensemble: &ValidatedEnsemble, secret: &Secret) -> Option<
     is_key.then(|| "is the key of the operator".to_owned())
 }
 
-/// The same of an object that belongs to another ensemble. What a person gave to this one is its own.
+/// Returns "belongs to ensemble NAME" if another `ZkEnsemble` owns the object and `ensemble` is not also an owner.
 pub(super) fn other_ensemble(
     ensemble: &ValidatedEnsemble,
     metadata: &ObjectMeta,
@@ -53,8 +53,8 @@ pub(super) fn other_ensemble(
     Some(format!("belongs to ensemble {}", other.name))
 }
 
-/// The request of an operator that cert-manager made the Secret for, as far as its name tells: whose it is, the
-/// request says.
+/// Returns the name of the cert-manager `Certificate` behind `secret`, if the name looks operator-generated. The caller
+/// must fetch that object to learn which ensemble owns it.
 pub(super) fn request_of(secret: &Secret) -> Option<&str> {
     let request = secret.annotations().get(REQUEST_ANNOTATION)?;
     request.ends_with(REQUEST_END).then_some(request.as_str())
@@ -94,7 +94,7 @@ mod tests {
         check("given", owner("Shop", "x"), None);
         let other = Some("belongs to ensemble other");
         check("other-ca", owner("ZkEnsemble", "x"), other);
-        // A backup that was restored has lost its owner.
+        // A Secret restored from a cluster backup has lost its owner reference but keeps its labels.
         let managed = json!({"labels": {"app.kubernetes.io/managed-by": "quorate-operator"}});
         check("old-ca", managed, Some("belongs to the operator"));
     }

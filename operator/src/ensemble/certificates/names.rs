@@ -1,12 +1,12 @@
-//! The names in the certificate of the servers. Pure.
+//! The DNS names (subject alternative names) of the server certificate.
 
 use std::collections::BTreeSet;
 
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Returns the names by which clients and servers may reach a server: those of the Services, of the pods
-/// behind the headless one, and those that listeners have from elsewhere. One certificate is for all servers, so that a
-/// pod needs none of its own before it can start.
+/// Returns the DNS names that the server certificate must cover: `localhost`, the Services, a wildcard for the pods,
+/// and the listeners' host names. All servers share one certificate, so a new pod can start without waiting for its
+/// own.
 pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> BTreeSet<String> {
     let mut names = BTreeSet::from(["localhost".to_owned()]);
     for listener in &ensemble.listeners {
@@ -21,7 +21,7 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> BTreeSet<String> {
     names
 }
 
-/// The names of a Service that say its namespace, too.
+/// Returns the three namespace-qualified DNS names of a Service.
 fn forms(ensemble: &ValidatedEnsemble, service: &str) -> [String; 3] {
     let namespace = &ensemble.namespace;
     [
@@ -31,7 +31,7 @@ fn forms(ensemble: &ValidatedEnsemble, service: &str) -> [String; 3] {
     ]
 }
 
-/// Whether one of the names is that of the host, or a wildcard for its first label.
+/// Whether `names` contains `host`, or a wildcard that matches its first label.
 pub(in crate::ensemble) fn covers(names: &BTreeSet<String>, host: &str) -> bool {
     let parent = host.split_once('.').map(|(_, parent)| parent);
     let wildcard = parent.map(|parent| format!("*.{parent}"));

@@ -1,4 +1,5 @@
-//! From Secrets to what decisions need of them. Pure; no key gets out of here.
+//! Parses TLS Secrets into the certificate metadata that renewal decisions need. Does no IO, and the parsed types
+//! contain no private keys.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,71 +14,71 @@ use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted
 use super::cert_manager::Requested;
 use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
-/// Annotation of the Secret with the certificate: since when its authorities are those that are there.
+/// Annotation of the TLS Secret with the time at which the operator last wrote its CA bundle.
 pub(super) const TRUSTED_SINCE_ANNOTATION: &str = "quorate.dev/trusted-since";
 
-/// Certificates that are read from one field at most.
+/// Maximum number of certificates that are parsed from one Secret field.
 const CERTIFICATES_MAX: usize = 64;
 
-/// What was found of something.
+/// The result of reading a certificate from a Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen<T> {
-    /// There is no such Secret.
+    /// The Secret does not exist.
     Absent,
-    /// It is of no use, for this reason.
+    /// The Secret's content is invalid, for the given reason.
     Unusable(String),
-    /// It can be used.
+    /// The Secret holds a well-formed certificate, which may still be expired.
     Usable(T),
 }
 
-/// A certificate, as far as decisions need it.
+/// The validity period and DNS names of an X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
-    /// When it begins.
+    /// Start of the validity period.
     pub not_before: Timestamp,
-    /// When it ends.
+    /// End of the validity period.
     pub not_after: Timestamp,
-    /// The DNS names in it.
+    /// The DNS subject alternative names.
     pub names: BTreeSet<String>,
 }
 
-/// The operator's own authority.
+/// The CA that the operator created for an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
-    /// Its certificate.
+    /// Validity and names of the CA certificate.
     pub certificate: Certificate,
 }
 
-/// The certificate of the servers.
+/// The server certificate and the state of the CA bundle in the same Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// The certificate.
+    /// Validity and names of the server certificate.
     pub certificate: Certificate,
-    /// Authorities beside it.
+    /// Number of CA certificates in the Secret's `ca.crt`.
     pub authorities: usize,
-    /// Whether the operator's present authority is one of them.
+    /// Whether the Secret's `ca.crt` contains the operator's current CA.
     pub trusted: bool,
-    /// Since when the authorities are those; `None` when nobody noted it.
+    /// Time at which the operator last wrote the CA bundle; `None` if the Secret lacks the annotation.
     pub trusted_since: Option<Timestamp>,
-    /// Whether the operator's present authority signed it.
+    /// Whether the operator's current CA signed the server certificate.
     pub signed: bool,
 }
 
-/// What was found of certificates.
+/// The observed state of an ensemble's certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
-    /// The operator's authority; absent where somebody else keeps the certificate.
+    /// The operator's CA; `Absent` if the user or cert-manager provides the certificate.
     pub authority: Seen<Authority>,
-    /// The certificate of the servers.
+    /// The certificate that all servers present.
     pub leaf: Seen<Leaf>,
-    /// What was asked of cert-manager; `None` where it is not to be asked.
+    /// State of the cert-manager `Certificate` object; `None` if the ensemble uses no issuer.
     pub request: Option<Requested>,
-    /// Why servers may not see the Secret that a person named; nothing is read of it then.
+    /// The reason why servers must not mount the Secret in `tls.secretName`. If set, the Secret is not parsed.
     pub refused: Option<String>,
 }
 
 impl Certificates {
-    /// Reads the Secrets of the operator.
+    /// Parses the CA Secret and the server Secret that the operator manages.
     pub(super) fn own(authority: Option<&Secret>, leaf: Option<&Secret>) -> Self {
         let present = authority.and_then(|secret| field(secret, CERTIFICATE).ok());
         Self {
@@ -88,7 +89,7 @@ impl Certificates {
         }
     }
 
-    /// Reads a Secret that somebody else keeps.
+    /// Parses a TLS Secret that the user or cert-manager manages.
     pub(super) fn given(leaf: Option<&Secret>) -> Self {
         Self {
             authority: Seen::Absent,
@@ -98,7 +99,7 @@ impl Certificates {
         }
     }
 
-    /// Of a Secret that servers may not see.
+    /// Returns the state for a Secret that servers must not mount, with the reason.
     pub(super) fn refused(why: String) -> Self {
         Self {
             refused: Some(why),
@@ -124,8 +125,8 @@ fn read_authority(secret: &Secret) -> Result<Authority, String> {
     })
 }
 
-/// Reads the certificate of the servers; `present` is that of the operator's authority. Of keys that
-/// others made there are more kinds than are read here: the servers look at those themselves.
+/// Parses the server certificate. `current_ca` is the operator's CA in PEM form. The key is checked only if `own_key`
+/// is set: external keys may have formats that are not supported here, and the servers validate them.
 fn read_leaf(secret: &Secret, present: Option<&[u8]>, own_key: bool) -> Result<Leaf, String> {
     let parts = certificates(secret, CERTIFICATE)?;
     let own = first(&parts)?;
@@ -156,7 +157,7 @@ fn read_leaf(secret: &Secret, present: Option<&[u8]>, own_key: bool) -> Result<L
     })
 }
 
-/// Whether that authority signed the certificate for servers, which began then.
+/// Whether the CA `signer` issued the server certificate. The chain is verified at `not_before`, to ignore expiry.
 fn is_signed(own: &EndEntityCert<'_>, signer: &CertificateDer<'_>, began: Timestamp) -> bool {
     let Ok(anchor) = anchor_from_trusted_cert(signer) else {
         return false;
@@ -175,7 +176,7 @@ fn is_signed(own: &EndEntityCert<'_>, signer: &CertificateDer<'_>, began: Timest
     .is_ok()
 }
 
-/// Whether the private key is that of the certificate.
+/// Checks that the Secret's private key matches the certificate.
 fn check_key(secret: &Secret, certificate: &EndEntityCert<'_>) -> Result<(), String> {
     let pem = text(secret, KEY)?;
     let key =
@@ -197,7 +198,8 @@ fn facts(certificate: &EndEntityCert<'_>) -> Result<Certificate, String> {
     })
 }
 
-/// First and last second of a certificate: what it says to whoever comes long before, and long after.
+/// Returns a certificate's `notBefore` and `notAfter`. They are taken from the errors that `webpki` reports when
+/// verifying it in the far past and the far future.
 fn validity(certificate: &EndEntityCert<'_>) -> Option<(Timestamp, Timestamp)> {
     let said = |seconds: i64| {
         let usage = KeyUsage::server_auth();
@@ -215,7 +217,7 @@ fn validity(certificate: &EndEntityCert<'_>) -> Option<(Timestamp, Timestamp)> {
     Some((timestamp(not_before)?, timestamp(not_after)?))
 }
 
-/// That many seconds after the beginning of 1970.
+/// Converts Unix seconds to a `UnixTime`, clamping negative values to 0.
 fn unix(seconds: i64) -> UnixTime {
     UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
 }
@@ -241,13 +243,13 @@ fn certificates(secret: &Secret, name: &str) -> Result<Vec<CertificateDer<'stati
     Ok(parts)
 }
 
-/// When the first certificate of a PEM text ends.
+/// Returns the expiry time of the first certificate in `pem`.
 pub(super) fn end_of(pem: &str) -> Option<Timestamp> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     Some(validity(&EndEntityCert::try_from(&der).ok()?)?.1)
 }
 
-/// The field of a Secret, which must not be empty.
+/// Returns the bytes of a Secret's field, or an error message if it is missing or empty.
 pub(super) fn field<'a>(secret: &'a Secret, name: &str) -> Result<&'a [u8], String> {
     let data = secret.data.as_ref().and_then(|data| data.get(name));
     let bytes = data.map(|bytes| bytes.0.as_slice());
@@ -256,7 +258,7 @@ pub(super) fn field<'a>(secret: &'a Secret, name: &str) -> Result<&'a [u8], Stri
         .ok_or_else(|| format!("{name} is missing"))
 }
 
-/// The same as text.
+/// Returns a Secret's field as a string, or an error message if it is missing, empty or not UTF-8.
 pub(super) fn text<'a>(secret: &'a Secret, name: &str) -> Result<&'a str, String> {
     std::str::from_utf8(field(secret, name)?).map_err(|_| format!("{name} is not text"))
 }

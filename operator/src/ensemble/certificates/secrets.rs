@@ -1,7 +1,7 @@
-//! The Secrets, and the request to cert-manager: looks at them, and writes what is due.
+//! Reads and writes the TLS Secrets and the cert-manager `Certificate` through the Kubernetes API.
 //!
-//! They are got by name and never listed or watched, so that the operator reads no other Secret of a
-//! namespace. What they hold leaves this module as facts only, and is never logged.
+//! Secrets are fetched by name and never listed or watched, so the operator reads no other Secret in the namespace.
+//! Callers see only certificate metadata, and the contents are never logged.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -25,17 +25,17 @@ use crate::ensemble::error::{Called, IssueError, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
 
-/// Type of Secrets with a certificate and its key.
+/// The Kubernetes Secret type for a certificate and its key.
 const TYPE: &str = "kubernetes.io/tls";
 
-/// The Secrets of the operator's own certificates. They are not to be printed.
+/// The CA Secret and the server Secret that the operator manages. Has no `Debug`, because both hold private keys.
 pub(in crate::ensemble) struct Secrets {
     pub(super) authority: Option<Secret>,
     pub(super) leaf: Option<Secret>,
 }
 
 impl Secrets {
-    /// The metadata of both, by "Kind name".
+    /// Returns the metadata of the CA Secret and the server Secret, each keyed by "Secret NAME".
     pub(in crate::ensemble) fn metadata(
         &self,
         ensemble: &ValidatedEnsemble,
@@ -50,17 +50,17 @@ impl Secrets {
         })
     }
 
-    /// What is in them.
+    /// Parses the CA and server certificates in the Secrets.
     pub(in crate::ensemble) fn certificates(&self) -> Certificates {
         Certificates::own(self.authority.as_ref(), self.leaf.as_ref())
     }
 }
 
-/// Gets the Secrets of the operator's own certificates.
+/// Fetches the CA Secret and the server Secret that the operator manages.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if an API request fails. A missing Secret is not an error.
 pub(in crate::ensemble) async fn look(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -73,11 +73,12 @@ pub(in crate::ensemble) async fn look(
     Ok(Secrets { authority, leaf })
 }
 
-/// Gets a Secret that somebody else keeps, and tells what is in it.
+/// Fetches and parses the user's Secret in `tls.secretName`. It is marked as refused if it belongs to the operator or
+/// to another ensemble.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if an API request fails. A missing Secret is not an error.
 pub(in crate::ensemble) async fn look_at_given(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -99,12 +100,11 @@ pub(in crate::ensemble) async fn look_at_given(
     })
 }
 
-/// Gets the Secret of a certificate that an issuer signs, and looks at the request for it, whose metadata is
-/// returned, too.
+/// Fetches the cert-manager `Certificate` and its Secret. Returns the object's key and metadata, and the parsed state.
 ///
 /// # Errors
 ///
-/// When the API server does not answer.
+/// Fails if an API request fails. A missing object is not an error.
 pub(in crate::ensemble) async fn look_at_issued(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -121,7 +121,7 @@ pub(in crate::ensemble) async fn look_at_issued(
     Ok(((request_key(&name), metadata), certificates))
 }
 
-/// What a request is called among the objects that were seen.
+/// Returns the key of a cert-manager `Certificate` in the map of observed resource versions.
 fn request_key(name: &str) -> String {
     format!("Certificate {name}")
 }
@@ -135,11 +135,12 @@ async fn get(
     api.get_opt(name).await.called("get a Secret")
 }
 
-/// Makes what is due and writes it over the versions that were seen; nothing where they have changed.
+/// Carries out a certificate action, conditional on the observed resource `versions`. Returns `false` without writing
+/// if a Secret has changed since it was observed.
 ///
 /// # Errors
 ///
-/// When it cannot be made, or the API server refuses it or does not answer.
+/// Fails if a certificate cannot be generated or an API request fails.
 pub(in crate::ensemble) async fn write(
     client: &Client,
     ensemble: &ValidatedEnsemble,
@@ -155,7 +156,7 @@ pub(in crate::ensemble) async fn write(
         }
         return Ok(true);
     }
-    // Read again rather than kept: what was observed is printed in tests and logs, and keys must not be.
+    // Fetch the Secrets again: the observed state is printed in tests and logs, so it must not hold private keys.
     let secrets = look(client, ensemble).await?;
     let same = secrets.metadata(ensemble).into_iter().all(|(what, found)| {
         found.and_then(|found| found.resource_version) == seen.get(&what).cloned()
@@ -169,7 +170,7 @@ pub(in crate::ensemble) async fn write(
     Ok(true)
 }
 
-/// Writes an object over the version that it has, or as a new one.
+/// Creates `object` if it has no `resourceVersion`; otherwise applies it conditionally on that version.
 async fn put<K>(
     client: &Client,
     namespace: &str,
@@ -181,7 +182,7 @@ where
     K: Clone + Debug + Serialize + DeserializeOwned,
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    // Not by a patch, which would take over what somebody made of that name meanwhile.
+    // Create rather than apply: an apply would take over an object of this name that someone created in the meantime.
     let written = if object.resource_version().is_none() {
         let params = PostParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
@@ -196,7 +197,7 @@ where
     written.called(call).map(drop)
 }
 
-/// The Secret that is to be there.
+/// Builds the Secret that the action writes: the CA Secret for a new CA, otherwise the server Secret.
 pub(super) fn make(
     ensemble: &ValidatedEnsemble,
     found: &Secrets,
@@ -232,7 +233,7 @@ fn make_leaf(
     let before = found.leaf.as_ref();
     let of_leaf = |name| before.and_then(|leaf| text(leaf, name).ok());
     let known = matches!(&seen.leaf, Seen::Usable(leaf) if leaf.signed);
-    // Once everybody shows certificates of the present authority, no other one is needed.
+    // Drop the previous CAs from the bundle once the existing server certificate is signed by the current CA.
     let former = of_leaf(AUTHORITIES).filter(|_| !known).unwrap_or_default();
     let pair = match (due, of_leaf(CERTIFICATE), of_leaf(KEY)) {
         (Due::Trust, Some(certificate), Some(key)) => Pair {
@@ -266,7 +267,7 @@ fn fields(pair: Pair) -> BTreeMap<String, ByteString> {
     ])
 }
 
-/// A Secret that goes with the ensemble, over the version of the one that is there.
+/// Builds a TLS Secret owned by the ensemble, with the `resourceVersion` of `before` for optimistic concurrency.
 fn secret(
     ensemble: &ValidatedEnsemble,
     name: String,

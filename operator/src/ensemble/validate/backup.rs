@@ -1,7 +1,7 @@
-//! Backups: where they go, and from which one an ensemble begins.
+//! Validates `spec.backup` and `spec.bootstrap.fromBackup`.
 //!
-//! One server that observes and an agent beside it, on the same volume, so that no voter is restarted, slowed or
-//! given credentials for it.
+//! Backups are taken by a dedicated observer with an agent sidecar on the same volume, so that voters are not
+//! restarted, slowed down or given credentials for them.
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
@@ -9,75 +9,75 @@ use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
 use super::{InvalidSpec, ValidatedEnsemble};
 use crate::ensemble::membership::VOTER_ID_MAX;
 
-/// Id of the server whose files are backed up: the last one of the first block of observers, which no zone uses,
-/// because it has one observer less than ids.
+/// Server id of the backup observer: the last id of the first observer block. No zone uses it, because a block has one
+/// more id than a zone can have observers.
 pub const BACKUP_ID: u8 = 2 * VOTER_ID_MAX + 1;
 
-/// What the URLs of backups begin with.
+/// The supported URL schemes of object stores.
 const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
 
-/// Where a backup is, and what is needed to read and write it.
+/// The location of a backup and the credentials to access it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Store {
-    /// Where it is.
+    /// The object store URL or the volume that holds the backup.
     pub place: Place,
     /// The region of an S3 bucket.
     pub region: Option<String>,
-    /// Secret with environment variables.
+    /// Name of the Secret whose entries become environment variables with the store's credentials.
     pub credentials: Option<String>,
-    /// Service account with an identity of the cloud.
+    /// Name of the service account whose cloud identity grants access to the store.
     pub service_account: Option<String>,
-    /// Secret with the key that it is encrypted with.
+    /// Name of the Secret with the backup's encryption key.
     pub key: Option<String>,
 }
 
-/// Where a backup is.
+/// The location of a backup: an object store or a persistent volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// In an object store.
+    /// An `s3://`, `gs://` or `az://` URL.
     Url(String),
-    /// On a volume.
+    /// A directory on a persistent volume.
     Volume {
-        /// Its claim.
+        /// Name of the PersistentVolumeClaim.
         claim: String,
-        /// The directory on it; empty for all of it.
+        /// Directory relative to the volume's root; empty for the root itself.
         path: String,
     },
 }
 
-/// A backup as it is wanted.
+/// The validated `spec.backup`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSpec {
-    /// Where it goes.
+    /// The store that backups are written to.
     pub store: Store,
-    /// How long one can go back.
+    /// Retention period of backups, such as `14d`.
     pub keep_for: String,
-    /// How often a snapshot is uploaded.
+    /// Interval between snapshot uploads, such as `24h`.
     pub snapshot_every: String,
 }
 
-/// What an ensemble begins with.
+/// The backup from which a new ensemble is restored: the validated `spec.bootstrap.fromBackup`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// Where it is.
+    /// The store that holds the backup to restore.
     pub store: Store,
-    /// Up to where it is restored; `None` for all of it.
+    /// The point in time or zxid to restore to; `None` for the latest state.
     pub until: Option<Until>,
-    /// The `dataLogDir` of the server whose `dataDir` is restored.
+    /// Location of the separate `dataLogDir`, when restoring from a ZooKeeper server's `dataDir`.
     pub log: Option<Place>,
 }
 
-/// A point in the history of an ensemble.
+/// The target of a point-in-time restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// A time.
+    /// Restore the state as of this time.
     At(Timestamp),
-    /// A transaction, as a person wrote it.
+    /// Restore up to this zxid, in the hexadecimal form that the user wrote.
     Zxid(String),
 }
 
 impl Place {
-    /// Where it is, for people.
+    /// Describes the backup location in a message for users.
     pub fn text(&self) -> String {
         match self {
             Self::Url(url) => url.clone(),
@@ -88,7 +88,7 @@ impl Place {
 }
 
 impl BackupSpec {
-    /// Reads the spec.
+    /// Validates `spec.backup`.
     pub(super) fn read(spec: &Backup) -> Result<Self, InvalidSpec> {
         for (field, text) in [
             ("backup.keepFor", &spec.keep_for),
@@ -113,7 +113,7 @@ impl BackupSpec {
 }
 
 impl Origin {
-    /// Reads the spec.
+    /// Validates `spec.bootstrap.fromBackup`.
     pub(super) fn read(spec: &FromBackup) -> Result<Self, InvalidSpec> {
         let until = match (&spec.at, &spec.zxid) {
             (Some(at), _) => {
@@ -145,18 +145,18 @@ impl Origin {
 }
 
 impl ValidatedEnsemble {
-    /// Name of the StatefulSet of the server whose files are backed up.
+    /// Name of the backup observer's StatefulSet.
     pub fn backup_set_name(&self) -> String {
         format!("{}-backup", self.name)
     }
 
-    /// Name of its pod.
+    /// Name of the backup observer's only pod.
     pub fn backup_pod(&self) -> String {
         format!("{}-0", self.backup_set_name())
     }
 
-    /// What the first voter restores; `None` as soon as the ensemble has begun, so that no pod of it needs the
-    /// backup it began with.
+    /// Returns the backup that the first voter must restore. `None` once bootstrap has completed, so that pods no
+    /// longer depend on that backup.
     pub fn restores(&self) -> Option<&Origin> {
         self.origin.as_ref().filter(|_| !self.formation.complete)
     }
@@ -175,7 +175,8 @@ fn place(url: &Option<String>, volume: &Option<BackupVolume>) -> Result<Place, I
     }
 }
 
-/// Kubernetes would expand `$(NAME)` in it, from the Secret.
+/// Validates an S3 region. Only plain characters are allowed, because Kubernetes would expand `$(NAME)` from the
+/// credentials Secret.
 fn region(region: &Option<String>) -> Result<Option<String>, InvalidSpec> {
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
     match region {
@@ -186,7 +187,8 @@ fn region(region: &Option<String>) -> Result<Option<String>, InvalidSpec> {
     }
 }
 
-/// A name whose owner agrees that pods of ensembles use what it names.
+/// Checks that the name of a Secret or service account ends in `BACKUP_SUFFIX`, by which its owner opts in to its use
+/// by ensembles.
 fn consenting(name: &Option<String>) -> Result<Option<String>, InvalidSpec> {
     match name {
         Some(name) if !name.ends_with(BACKUP_SUFFIX) => Err(InvalidSpec::BackupName(name.clone())),
@@ -194,7 +196,7 @@ fn consenting(name: &Option<String>) -> Result<Option<String>, InvalidSpec> {
     }
 }
 
-/// Kubernetes would put a variable in the place of `$(NAME)` in an argument.
+/// Whether `url` is a supported object store URL. `$` is rejected, because Kubernetes expands `$(NAME)` in arguments.
 fn is_url(url: &str) -> bool {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"!_.*()=-/:".contains(&b);
     SCHEMES.iter().any(|scheme| url.starts_with(scheme)) && url.bytes().all(plain)

@@ -1,129 +1,129 @@
-//! What can be wrong with a spec, in words for people.
+//! The validation errors of a `ZkEnsemble` spec, with messages for users.
 
 use quorate_crd::{BACKUP_SUFFIX, FILES_SUFFIX};
 
 use super::pods::Permission;
 
-/// Why a spec cannot be carried out; shown in the Degraded condition.
+/// The reason why a spec is invalid; shown in the Degraded condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidSpec {
-    /// Too long or not a DNS label.
+    /// The ensemble's name is too long or not a DNS label.
     #[error(
         "metadata.name {0:?} must start with a letter and have 1 to 30 characters of a-z, 0-9 and '-'"
     )]
     Name(String),
-    /// Not an allowed number of voters.
+    /// The number of voters is not 1, 3, 5 or 7.
     #[error("voters.replicas is {0}; set 1, 3, 5 or 7")]
     Replicas(i32),
-    /// Not a time that voters may be unavailable for.
+    /// `voters.replaceUnavailableAfter` is not a duration in the allowed range.
     #[error("voters.replaceUnavailableAfter is {0:?}; set a time from 1m to 720h, such as 15m")]
     ReplaceAfter(String),
-    /// Not a window for restarts.
+    /// An update window has an invalid start or duration.
     #[error(
         "updates.windows cannot have a window at {0:?} for {1:?}; write for example start 02:30 and a \
          duration from 10m to 24h, such as 2h"
     )]
     UpdateWindow(String, String),
-    /// Not a size.
+    /// A volume size is not a valid quantity.
     #[error("the size of a volume is {0:?}; write a number with a unit, such as 10Gi")]
     StorageSize(String),
-    /// Not a number of observers that these zones can have.
+    /// The number of observers is below the sum of the zones' minimums, or above their capacity.
     #[error(
         "observers.replicas is {0}; set at least the sum of minReplicas of all zones, and at most 31 for each \
          zone"
     )]
     ObserverReplicas(i32),
-    /// A zone that cannot have observers.
+    /// An observer zone is listed twice, has an invalid `minReplicas`, or cannot get a block of server ids.
     #[error(
         "observers.zones cannot have {0:?}: each zone may occur once, with minReplicas from 0 to 31, and \
          there are server ids for 7 zones; remove it, or remove another zone and wait until its pods are \
          deleted"
     )]
     ObserverZone(String),
-    /// A name of a Secret that cannot be, or that the operator uses itself.
+    /// `tls.secretName` is not a valid name, or is reserved for one of the operator's own Secrets.
     #[error(
         "tls.secretName {0:?} must be the name of a Secret that the operator does not use itself; give it \
          another name, or remove tls.secretName"
     )]
     SecretName(String),
-    /// A listener that cannot be.
+    /// A listener is invalid: its name and the reason.
     #[error("listener {0:?} is not valid: {1}")]
     Listener(String, &'static str),
-    /// A field about backups that cannot be.
+    /// A backup or restore field is invalid: its name and value.
     #[error("{0} of a backup is {1:?}, which is not valid; see the rules of backup in docs/api.md")]
     Backup(&'static str, String),
-    /// A Secret or a service account that nobody gave for backups.
+    /// A Secret or service account for backups lacks the name suffix that opts it in.
     #[error(
         "backups may only use Secrets and service accounts whose name ends in {suffix}, and not {0:?}; create one with \
          such a name",
         suffix = BACKUP_SUFFIX
     )]
     BackupName(String),
-    /// A field of a template that the administrator has not allowed.
+    /// A pod template uses a field that the administrator has not allowed.
     #[error(
         "a template needs the permission {0}; remove that field, or add {0} to pods.allow of the operator's chart"
     )]
     NotAllowed(Permission),
-    /// A service account that the administrator has not allowed.
+    /// A pod template uses a service account that the administrator has not allowed.
     #[error(
         "a template cannot use the service account {0:?}; remove it, or add it to pods.allowedServiceAccounts of the \
          operator's chart"
     )]
     ServiceAccount(String),
-    /// A variable from a Secret that is not meant for servers.
+    /// An environment variable refers to a Secret that lacks the name suffix that opts it in.
     #[error(
         "variables may only come from Secrets whose name ends in {suffix}, and not from {0:?}; copy the value into \
          such a Secret",
         suffix = FILES_SUFFIX
     )]
     VariableSecret(String),
-    /// A Secret with passwords that is not meant for servers.
+    /// `spec.auth` refers to a Secret that lacks the name suffix that opts it in.
     #[error(
         "auth may only use Secrets whose name ends in {suffix}, and not {0:?}; copy the passwords into such a Secret",
         suffix = FILES_SUFFIX
     )]
     AuthSecret(String),
-    /// A volume of a template with the name of one of the operator's.
+    /// A template volume has a name that the operator reserves.
     #[error("the operator uses the volume name {0}; choose another name in the template")]
     VolumeName(&'static str),
-    /// A variable that would override the operator.
+    /// `template.env` sets a variable that would override the operator's configuration.
     #[error("template.env cannot set {0}; write the server's settings into spec.config")]
     OwnVariable(String),
-    /// Two containers of one name.
+    /// Two containers of a pod have the same name.
     #[error("a pod has another container {0:?}; choose another name in the template")]
     ContainerName(String),
-    /// A mount of a volume that the template does not have.
+    /// An extra container mounts a volume that its template does not declare.
     #[error(
         "a container mounts {0:?}, which is missing in the volumes of its template; add the volume"
     )]
     ContainerMount(String),
-    /// A label or annotation that claims cannot have.
+    /// A label or annotation key for the volume claims is invalid or reserved.
     #[error(
         "the claims of voters cannot have the key {0:?}, which is invalid, or belongs to Kubernetes or the operator; remove it"
     )]
     ClaimKey(String),
-    /// A field about the old ensemble that cannot be.
+    /// The named field of `bootstrap.fromEnsemble` is invalid.
     #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/api.md")]
     FromEnsemble(&'static str),
-    /// A record of the status that only a person can have changed.
+    /// The named status field has a value that the operator never writes.
     #[error(
         "status.{0} was changed by something other than the operator; restore it from a backup of this \
              object"
     )]
     Record(&'static str),
-    /// Not a key of a settings file.
+    /// A key in `spec.config` is empty, too long or has invalid characters.
     #[error("config key {0:?} must have at most 128 letters, digits, '.', '_' and '-'; rename it")]
     ConfigKey(String),
-    /// A key that belongs to the operator.
+    /// `spec.config` has a key that only the operator may set.
     #[error("config key {0:?} is set by the operator; remove it")]
     ConfigKeyOwned(String),
-    /// Not the key of a label.
+    /// A selector in `spec.networkPolicy` has an invalid label key.
     #[error(
         "networkPolicy selects the label {0:?}, which is not a valid label: a key has at most 63 letters, \
          digits, '.', '_' and '-', optionally after a domain and '/'; correct it"
     )]
     LabelKey(String),
-    /// A value with a line break.
+    /// The value of this key in `spec.config` contains a line break.
     #[error("the value of config key {0:?} has a line break; write it on one line")]
     ConfigValue(String),
 }

@@ -1,5 +1,5 @@
-//! What ensembles may ask issuers for. An issuer of the cluster may sign any name for anybody who asks, so that
-//! administrators can say which ones are asked, and for which names; without that, all are. Pure.
+//! Allowlists for cert-manager issuers and host names. A ClusterIssuer may sign any name for any requester, so
+//! administrators can restrict the issuers and names that ensembles use. By default all are allowed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,19 +8,19 @@ use quorate_crd::{IssuerRef, Listener};
 
 use super::tls::TlsSpec;
 
-/// The group of issuers that stand without one.
+/// The API group of an issuer rule that does not name one.
 const GROUP: &str = "cert-manager.io";
 
-/// What administrators allow; anything where a list is empty.
+/// The administrator's allowlists for certificates from cert-manager. An empty list allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IssuingRules {
     /// The issuers that `tls.issuerRef` may name.
     pub issuers: Vec<AllowedIssuer>,
-    /// The names that `listeners.hostNames` may have where an issuer signs.
+    /// The names allowed in `listeners.hostNames` when an issuer signs the certificate.
     pub host_names: Vec<AllowedHostName>,
 }
 
-/// `KIND/NAME`, or `KIND.GROUP/NAME` of issuers that are not cert-manager's own; the name `*` is any.
+/// An issuer allowlist entry: `KIND/NAME`, or `KIND.GROUP/NAME` for external issuers. The name `*` matches any issuer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AllowedIssuer {
     kind: String,
@@ -28,36 +28,36 @@ pub struct AllowedIssuer {
     name: String,
 }
 
-/// A DNS name, or `*.DOMAIN` for all names below a domain.
+/// A host name allowlist entry: a DNS name, or `*.DOMAIN` for all names below a domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AllowedHostName(String);
 
-/// Why a rule is none.
+/// A syntax error in an issuer or host name allowlist entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
-    /// Of issuers.
+    /// The text is not a valid issuer entry.
     #[error(
         "{0:?} is not an issuer: write for example ClusterIssuer/corp, or Issuer/* for any issuer of that \
          kind"
     )]
     Issuer(String),
-    /// Of names.
+    /// The text is not a valid host name entry.
     #[error(
         "{0:?} is not a host name: write for example zk.example.com, or *.example.com for all names below it"
     )]
     HostName(String),
 }
 
-/// What an ensemble may not have, and what it may have instead.
+/// A violation of the issuing rules. Each variant holds the rejected value and the allowed alternatives.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Forbidden {
-    /// This issuer.
+    /// `tls.issuerRef` names an issuer that is not on the allowlist.
     #[error(
         "tls.issuerRef names {0}, which the configuration of the operator does not allow; use one of {1}, or \
          remove tls.issuerRef to use the operator's certificates"
     )]
     Issuer(String, String),
-    /// This name by an issuer.
+    /// A listener has a host name that is not on the allowlist.
     #[error(
         "listeners.hostNames has {0}, which the configuration of the operator does not allow in certificates \
          of an issuer; remove it, or use names of {1}"
@@ -66,7 +66,7 @@ pub enum Forbidden {
 }
 
 impl Forbidden {
-    /// The reason as a constant, for conditions.
+    /// Returns the CamelCase reason for the status condition.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Issuer(..) => "IssuerNotAllowed",
@@ -76,8 +76,8 @@ impl Forbidden {
 }
 
 impl IssuingRules {
-    /// Returns what is forbidden of what an ensemble would ask an issuer for. Names that follow from its own
-    /// name and its namespace are free.
+    /// Returns the first violation by the ensemble's issuer or its listeners' host names. The DNS names of its own
+    /// Services and pods are always allowed.
     pub fn check(&self, tls: &TlsSpec, listeners: &[Listener]) -> Option<Forbidden> {
         let issuer = tls.issuer().filter(|_| tls.is_on())?;
         if !self.issuers.is_empty() && !self.issuers.iter().any(|rule| rule.allows(issuer)) {
@@ -138,7 +138,7 @@ impl fmt::Display for AllowedIssuer {
 }
 
 impl AllowedHostName {
-    /// Whether the name is this one, or below this domain, a wildcard of its own or not.
+    /// Whether `name`, which may itself be a wildcard, equals this entry or lies below its wildcard domain.
     fn allows(&self, name: &str) -> bool {
         let name = name.to_ascii_lowercase();
         match self.0.strip_prefix('*') {
@@ -195,7 +195,7 @@ mod tests {
         }
     }
 
-    /// The reason why an ensemble with the issuer ClusterIssuer/corp may not have these names.
+    /// Returns the reason why `rules` reject an ensemble with issuer ClusterIssuer/corp and these listener host names.
     fn reason(rules: &IssuingRules, names: &[&str]) -> Option<&'static str> {
         let listener = Listener {
             host_names: names.iter().map(|name| (*name).to_owned()).collect(),
@@ -207,7 +207,7 @@ mod tests {
             ..TlsSpec::default()
         };
         let forbidden = rules.check(&tls, std::slice::from_ref(&listener));
-        // The operator's own authority is trusted by those who trust this ensemble, and by nobody else.
+        // The rules do not apply to the operator's own CA, which is trusted only for this ensemble.
         tls.source = CertificateSource::Own;
         assert_eq!(rules.check(&tls, &[listener]), None);
         forbidden.map(|forbidden| forbidden.reason())

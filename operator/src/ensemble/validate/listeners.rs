@@ -1,4 +1,4 @@
-//! The listeners, checked as far as the rules of the CRD cannot, or an older CRD did not. Pure.
+//! Validates `spec.listeners`, including rules that the CRD cannot express or that an older CRD lacks.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use super::network::is_label_key;
 use super::tls::TlsSpec;
 use super::{InvalidSpec, is_label};
 
-/// Listeners at most.
+/// Maximum number of listeners per ensemble.
 const LISTENERS_MAX: usize = 8;
 
-/// Longest name: with that of the ensemble it makes that of a Service.
+/// Maximum length of a listener's name, which is combined with the ensemble's name into a Service name.
 const NAME_LEN_MAX: usize = 20;
 
-/// Reads what the spec says.
+/// Validates `spec.listeners` and returns a copy.
 pub(super) fn read(listeners: &[Listener], tls: &TlsSpec) -> Result<Vec<Listener>, InvalidSpec> {
     let mut names = BTreeSet::new();
     for (index, listener) in listeners.iter().enumerate() {

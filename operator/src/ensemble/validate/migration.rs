@@ -1,4 +1,4 @@
-//! The running ensemble that a `ZkEnsemble` is migrated from.
+//! Validates the settings for migrating an existing ZooKeeper ensemble into a `ZkEnsemble`.
 
 use std::collections::BTreeSet;
 
@@ -7,24 +7,24 @@ use quorate_crd::{FromEnsemble, Migration, MigrationStage, MigrationStatus, Risk
 use super::{InvalidSpec, ValidatedEnsemble, is_dns_label};
 use crate::ensemble::membership::Membership;
 
-/// Longest name of a StatefulSet whose pods have DNS names.
+/// Maximum length of a StatefulSet name for which pod names still fit in a DNS label.
 const SET_NAME_LEN_MAX: usize = 61;
 
-/// Stackable's port for clients, which accepts them with and without TLS.
+/// Stackable's client port, which accepts both plaintext and TLS.
 const UNIFIED_PORT: u16 = 2282;
 
-/// The migration that is wanted.
+/// The validated `bootstrap.fromEnsemble` and `spec.migration`, with the progress recorded in the status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MigrationSpec {
     /// Name of the old StatefulSet.
     pub set: String,
-    /// Where its servers answer `srvr`.
+    /// The client port of the old servers, where the operator sends the four-letter word `srvr`.
     pub client_port: u16,
-    /// How far it is to go.
+    /// The stage up to which the user wants the migration to proceed.
     pub stage: MigrationStage,
-    /// The risks that do not block the switch.
+    /// The risks that the user has accepted, which therefore do not block the switchover.
     pub accepted: Vec<Risk>,
-    /// How far it was in the last look.
+    /// The migration's progress, as recorded in the status by an earlier reconcile.
     pub record: Option<MigrationStatus>,
 }
 
@@ -37,7 +37,7 @@ impl MigrationSpec {
         if !is_dns_label(&from.stateful_set, SET_NAME_LEN_MAX) {
             return Err(InvalidSpec::FromEnsemble("statefulSet"));
         }
-        // It goes into zoo.cfg.
+        // The recorded name of the old peer Service is written into zoo.cfg, so validate it.
         let service = record.map(|record| record.peer_service.as_str());
         if service.is_some_and(|name| !name.is_empty() && !is_dns_label(name, 63)) {
             return Err(InvalidSpec::Record("migration"));
@@ -52,12 +52,12 @@ impl MigrationSpec {
         })
     }
 
-    /// The ids whose votes have moved, according to the status.
+    /// Returns the server ids whose vote has moved from the old server to the new one, according to the status.
     pub fn moved(&self) -> &[u8] {
         self.record.as_ref().map_or(&[], |record| &record.moved)
     }
 
-    /// Whether the old client port also accepts TLS.
+    /// Whether the old client port accepts both plaintext and TLS.
     pub fn has_unified_port(&self) -> bool {
         self.client_port == UNIFIED_PORT
     }
@@ -69,12 +69,12 @@ impl MigrationSpec {
 }
 
 impl ValidatedEnsemble {
-    /// The migration, as long as it is not finished.
+    /// Returns the migration if one is configured and has not finished.
     pub fn migrating(&self) -> Option<&MigrationSpec> {
         self.migration.as_ref().filter(|_| !self.formation.complete)
     }
 
-    /// The members of the old ensemble, for the settings of the new servers.
+    /// Builds the old ensemble's membership, with `server.N` lines for the new servers' `zoo.cfg`.
     pub fn old_members(&self, spec: &MigrationSpec, peer_service: &str) -> Membership {
         let voters: BTreeSet<u8> = self.founders().voters;
         let (domain, port) = (self.service_host(peer_service), spec.client_port);

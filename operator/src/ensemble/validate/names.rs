@@ -7,22 +7,22 @@ use super::observers::ObserverGroup;
 use super::tls::CertificateSource;
 
 impl ValidatedEnsemble {
-    /// Name of the pod of a voter: its id is its ordinal plus one.
+    /// Name of a voter's pod, whose ordinal is the server id minus one.
     pub fn pod_of(&self, server_id: u8) -> String {
         format!("{}-{}", self.voter_set_name(), server_id.saturating_sub(1))
     }
 
-    /// Name of the EndpointSlice for a Service of the old ensemble.
+    /// Name of the EndpointSlice that adds the new servers to a Service of the migrated ensemble.
     pub fn slice_name(&self, service: &str) -> String {
         format!("{service}-quorate-{}", self.name)
     }
 
-    /// The DNS name of that pod, by which the servers find each other.
+    /// The fully qualified DNS name of `pod` under the headless Service, which servers use to reach each other.
     pub fn host_of(&self, pod: &str) -> String {
         format!("{pod}.{}", self.service_host(&self.peers_name()))
     }
 
-    /// The whole DNS name of a Service.
+    /// The fully qualified DNS name of a Service in the ensemble's namespace.
     pub fn service_host(&self, service: &str) -> String {
         let (namespace, domain) = (&self.namespace, &self.cluster_domain);
         format!("{service}.{namespace}.svc.{domain}")
@@ -33,7 +33,7 @@ impl ValidatedEnsemble {
         format!("{}-voter", self.name)
     }
 
-    /// Name of the StatefulSet of the observers in a zone, and of the Service for clients there.
+    /// Name of a zone's observer StatefulSet, and also of that zone's client Service.
     pub fn observer_set_name(&self, zone: &str) -> String {
         format!("{}-observer-{zone}", self.name)
     }
@@ -64,7 +64,7 @@ impl ValidatedEnsemble {
         format!("{}-listener-{}", self.name, listener.name)
     }
 
-    /// Names of all Services that are wanted.
+    /// Names of all Services that the ensemble should have.
     pub fn service_names(&self) -> Vec<String> {
         let zones = self.observers.groups.iter();
         let zones = zones.map(|group| self.observer_set_name(&group.zone));
@@ -75,17 +75,17 @@ impl ValidatedEnsemble {
             .collect()
     }
 
-    /// Name of the claim of a voter's data volume.
+    /// Name of the PersistentVolumeClaim of a voter's data volume.
     pub fn claim_of(&self, server_id: u8) -> String {
         self.storage.claim_of(&self.pod_of(server_id))
     }
 
-    /// Name of the NetworkPolicy around all servers.
+    /// Name of the NetworkPolicy that covers all servers of the ensemble.
     pub fn network_policy_name(&self) -> String {
         format!("{}-servers", self.name)
     }
 
-    /// Name of the Secret with the certificate of the servers.
+    /// Name of the Secret with the server certificate, which depends on the certificate's source.
     pub fn tls_secret_name(&self) -> String {
         match &self.tls.source {
             CertificateSource::Own => format!("{}-tls", self.name),
@@ -94,7 +94,7 @@ impl ValidatedEnsemble {
         }
     }
 
-    /// Name of the Secret with the operator's own authority for the ensemble.
+    /// Name of the Secret with the CA that the operator creates for the ensemble.
     pub fn authority_secret_name(&self) -> String {
         format!("{}-ca", self.name)
     }

@@ -1,4 +1,4 @@
-//! Who may reach the servers, checked as far as the rules of the CRD cannot. Pure.
+//! Validates the label keys in `spec.networkPolicy`, which the CRD's rules cannot check.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -6,11 +6,12 @@ use quorate_crd::NetworkAccess;
 
 use super::InvalidSpec;
 
-/// Longest prefix and longest name of the key of a label.
+/// Maximum length of the domain prefix of a label key.
 const PREFIX_LEN_MAX: usize = 253;
+/// Maximum length of the name part of a label key.
 const NAME_LEN_MAX: usize = 63;
 
-/// Reads what the spec says; `None` where there is to be no policy.
+/// Validates `spec.networkPolicy`; `None` if it is absent or disabled.
 pub(super) fn read(spec: Option<&NetworkAccess>) -> Result<Option<NetworkAccess>, InvalidSpec> {
     let Some(access) = spec.filter(|access| access.enabled) else {
         return Ok(None);
@@ -22,7 +23,7 @@ pub(super) fn read(spec: Option<&NetworkAccess>) -> Result<Option<NetworkAccess>
     }
 }
 
-/// The keys of all labels that a peer is chosen by.
+/// Returns all label keys in the peer's namespace and pod selectors.
 fn keys(peer: &NetworkPolicyPeer) -> impl Iterator<Item = &String> {
     let selectors = peer.namespace_selector.iter().chain(&peer.pod_selector);
     selectors.flat_map(|selector: &LabelSelector| {

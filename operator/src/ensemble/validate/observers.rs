@@ -1,8 +1,8 @@
-//! Which observers are wanted where, and which ids they have. Pure.
+//! Distributes the observers over zones and assigns their server ids.
 //!
-//! Each zone has a set of pods of its own and a block of ids. A zone keeps its block for good, also
-//! while it has no observers, so that no id ever means two servers; only when all blocks are given away
-//! one of a zone without pods goes to another.
+//! Each zone has its own StatefulSet and a block of ids. A zone keeps its block even while it has no observers, so that
+//! an id never refers to two servers. Only when all blocks are taken is the block of a removed zone without pods
+//! reassigned.
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -14,44 +14,44 @@ use quorate_crd::{
 use super::{InvalidSpec, requirements};
 use crate::ensemble::membership::VOTER_ID_MAX;
 
-/// Ids of one block.
+/// Number of server ids in each zone's block.
 const BLOCK: u8 = VOTER_ID_MAX + 1;
 
 /// The observers of one zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObserverGroup {
-    /// The zone.
+    /// Name of the availability zone.
     pub zone: String,
     /// Id of the observer in the pod with ordinal 0.
     pub id_base: u8,
-    /// Observers that are wanted.
+    /// Desired number of observers in this zone.
     pub replicas: u8,
 }
 
 impl ObserverGroup {
-    /// Ids that are wanted.
+    /// Returns the server ids of this zone's desired observers.
     pub fn wanted(&self) -> impl Iterator<Item = u8> + use<> {
         self.id_base..self.id_base.saturating_add(self.replicas)
     }
 }
 
-/// The observers that are wanted.
+/// The validated `spec.observers`, with the observers distributed over zones.
 #[derive(Clone, Debug, Default)]
 pub struct ObserverSpec {
-    /// Those of each zone.
+    /// The desired observers of each zone in the spec.
     pub groups: Vec<ObserverGroup>,
-    /// The zones that have or had observers, as they were recorded.
+    /// The zones that have or once had observers, with their id blocks, as recorded in the status.
     pub recorded: Vec<ObserverZoneStatus>,
-    /// CPU and memory of each.
+    /// CPU and memory requests and limits of each observer.
     pub resources: Option<ResourceRequirements>,
-    /// Additions to the pods.
+    /// The user's additions to the observers' pod template.
     pub template: Template,
-    /// What each may fill of its node's disk.
+    /// The `sizeLimit` of each observer's `emptyDir` data volume.
     pub size_limit: Option<Quantity>,
 }
 
 impl ObserverSpec {
-    /// Reads the spec, and from the status which block of ids each zone has.
+    /// Validates `spec.observers`, taking each zone's block of server ids from the status if it is recorded there.
     pub(super) fn read(
         spec: Option<&Observers>,
         status: Option<&ZkEnsembleStatus>,
@@ -76,7 +76,7 @@ impl ObserverSpec {
     }
 }
 
-/// Returns the groups of the spec, with the blocks that the status has on record.
+/// Computes the replica count and id block of each zone in the spec, reusing the blocks in `recorded`.
 fn groups(
     spec: Option<&Observers>,
     recorded: &[ObserverZoneStatus],
@@ -116,8 +116,8 @@ fn groups(
     Ok(groups)
 }
 
-/// Each zone gets its floor, and the rest goes one by one to the zone that has fewest, in order: another
-/// total changes as few zones as can be. `None` where that is not to be had.
+/// Distributes `total` observers over the zones. Each gets its minimum from `floors`; the rest go one by one to the
+/// first zone with the fewest, so changing the total affects as few zones as possible. `None` if `total` does not fit.
 fn spread(total: u8, floors: &[u8]) -> Option<Vec<u8>> {
     let mut counts = floors.to_vec();
     let floor = counts.iter().try_fold(0_u8, |sum, n| sum.checked_add(*n))?;
@@ -131,7 +131,8 @@ fn spread(total: u8, floors: &[u8]) -> Option<Vec<u8>> {
     Some(counts)
 }
 
-/// The first id of the block of a zone.
+/// Returns the first server id of the zone's block, allocating a block in `taken` if needed. `None` if no block is
+/// free.
 fn block_for(
     zone: &str,
     taken: &mut Vec<ObserverZoneStatus>,
@@ -153,7 +154,7 @@ fn block_for(
     taken.push(ObserverZoneStatus {
         name: zone.to_owned(),
         id_base,
-        // Not to be given away again in this look.
+        // Mark the block as in use, so that it is not reassigned during this reconcile.
         current: 1,
         ..ObserverZoneStatus::default()
     });

@@ -1,7 +1,8 @@
-//! Checks the pod templates and the metadata of claims.
+//! Validates the user's pod templates and the labels and annotations of volume claims.
 //!
-//! Administrators restrict the images and Secrets of an ensemble with admission policies that know only some fields. So a
-//! field that can run another image, read an object or take another identity is off until the chart allows it.
+//! Administrators restrict an ensemble's images and Secrets with admission policies that cover only some fields.
+//! Template fields that can run another image, read an object or assume another identity are therefore rejected unless
+//! the operator's chart allows them.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use super::InvalidSpec;
 use super::network::is_label_key;
 use crate::ensemble::build::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 
-/// Variables that would override what the operator tells the server.
+/// Reserved environment variables, which would override the operator's configuration of the server.
 const OWN_VARIABLES: [&str; 3] = ["POD_NAME", "JVMFLAGS", "SERVER_JVMFLAGS"];
 const OWN_PREFIX: &str = "QUORATE_";
 
@@ -23,7 +24,7 @@ pub enum Permission {
     Containers,
     /// Environment variables from Secrets and ConfigMaps
     EnvReferences,
-    /// The user and groups
+    /// The user and group ids of the pod
     SecurityContext,
 }
 
@@ -37,9 +38,9 @@ impl std::fmt::Display for Permission {
 /// The operator's rules for the pods of all ensembles.
 #[derive(Clone, Debug, Default)]
 pub struct PodRules {
-    /// Whether the cluster assigns the user and groups of pods. Ensembles that exist keep theirs.
+    /// Whether the cluster assigns the pods' UID and GIDs. Applies only to new ensembles.
     pub assigned_ids: bool,
-    /// The allowed fields.
+    /// The groups of template fields that the administrator allows.
     pub permissions: Vec<Permission>,
     /// The allowed service accounts. `*` allows all.
     pub service_accounts: Vec<String>,
@@ -96,7 +97,7 @@ impl PodRules {
     }
 }
 
-/// The variables of the server and of the additional containers.
+/// Returns the environment variables that the template sets for the server, the sidecars and the init containers.
 fn variables(template: &Template) -> impl Iterator<Item = &Variable> {
     let containers = template.sidecars.iter().chain(&template.init_containers);
     template.env.iter().chain(containers.flat_map(|c| &c.env))
@@ -112,7 +113,8 @@ fn check_variable(variable: &Variable) -> Result<(), InvalidSpec> {
     }
 }
 
-/// A container may mount only the template's volumes. The pod also has some with keys and data.
+/// Checks that extra containers have unique names and mount only the template's own volumes, not those with keys or
+/// data.
 fn check_containers(template: &Template) -> Result<(), InvalidSpec> {
     let mut names = BTreeSet::from([SERVER_CONTAINER, BACKUP_CONTAINER, RESTORE_CONTAINER]);
     for container in template.sidecars.iter().chain(&template.init_containers) {
@@ -161,7 +163,7 @@ mod tests {
         }
     }
 
-    /// The result for the voters' template, which must be that for the observers' too.
+    /// Validates `template` for voters and for observers, asserts that the results agree, and returns the result.
     fn check(rules: &PodRules, template: &Value) -> Result<(), InvalidSpec> {
         let (mut voting, mut observing) = (ensemble(3).spec, ensemble(3).spec);
         voting.voters.template = from_value(template.clone()).unwrap();

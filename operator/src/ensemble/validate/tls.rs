@@ -1,58 +1,59 @@
-//! The TLS that is wanted, and where its certificate comes from.
+//! Validates `spec.tls`: the TLS modes and the source of the server certificate.
 
 use quorate_crd::{ClientTlsMode, IssuerRef, PeerTlsMode, PeerTlsPhase, Tls};
 
 use super::InvalidSpec;
 
-/// Longest name of a Secret.
+/// Maximum length of a Secret's name.
 const SECRET_NAME_LEN_MAX: usize = 253;
 
-/// Field of a Secret with the certificate, its own one first.
+/// The Secret field with the certificate chain, leaf first.
 pub const CERTIFICATE: &str = "tls.crt";
 
-/// Field of a Secret with the private key.
+/// The Secret field with the private key.
 pub const KEY: &str = "tls.key";
 
-/// Field of a Secret with the authorities that are trusted: what clients need, too.
+/// The Secret field with the bundle of trusted CAs, which clients also need.
 pub const AUTHORITIES: &str = "ca.crt";
 
-/// What TLS is wanted.
+/// The validated `spec.tls`, with the current phase of a peer TLS transition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsSpec {
-    /// With clients.
+    /// The TLS mode for client connections.
     pub client: ClientTlsMode,
-    /// Between servers.
+    /// The desired TLS mode for connections between servers.
     pub peer: PeerTlsMode,
-    /// The phase that the servers are configured for, on the way to that mode.
+    /// The phase that servers are currently configured for, during the stepwise transition to the desired peer TLS
+    /// mode.
     pub peer_phase: PeerTlsPhase,
-    /// Where the certificate of the servers comes from.
+    /// The source of the server certificate.
     pub source: CertificateSource,
 }
 
-/// Where a certificate comes from.
+/// The source of the server certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum CertificateSource {
-    /// The operator makes it, by an authority of the ensemble's own.
+    /// The operator issues the certificate from a CA that it creates for the ensemble.
     #[default]
     Own,
-    /// It is in the Secret of this name, which somebody else keeps.
+    /// The user provides the certificate in the Secret of this name.
     Secret(String),
-    /// This issuer signs it, and cert-manager keeps it.
+    /// cert-manager obtains the certificate from this issuer and renews it.
     Issuer(IssuerRef),
 }
 
 impl TlsSpec {
-    /// Whether the ensemble needs a certificate.
+    /// Whether the ensemble needs a certificate: TLS is either in use or desired.
     pub fn is_on(&self) -> bool {
         self.is_configured() || self.peer != PeerTlsMode::Disabled
     }
 
-    /// Whether the servers use it already.
+    /// Whether the servers' current settings enable TLS for clients or peers.
     pub fn is_configured(&self) -> bool {
         self.client != ClientTlsMode::Disabled || self.peer_phase != PeerTlsPhase::Disabled
     }
 
-    /// The issuer that is to sign, where there is one.
+    /// Returns the cert-manager issuer, if the certificate comes from one.
     pub fn issuer(&self) -> Option<&IssuerRef> {
         match &self.source {
             CertificateSource::Issuer(issuer) => Some(issuer),

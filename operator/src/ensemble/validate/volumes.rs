@@ -1,4 +1,4 @@
-//! The volumes of a voter.
+//! Validates the data volume and the optional transaction log volume of voters.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +8,29 @@ use quorate_crd::{Storage, Voters};
 use super::{InvalidSpec, ValidatedEnsemble};
 use crate::quantity::Size;
 
-/// Name of the volume with the data.
+/// Name of the pod volume with the server's data directory.
 pub(in crate::ensemble) const DATA_VOLUME: &str = "data";
 
 /// Name of the separate volume with the transaction log.
 pub(in crate::ensemble) const LOG_VOLUME: &str = "txlog";
 
-/// One claim template.
+/// The validated settings for one volume claim template.
 #[derive(Clone, Debug)]
 pub struct VolumeSpec {
     /// Name of the volume in the pod, and prefix of the claims' names.
     pub name: &'static str,
-    /// Requested size.
+    /// Requested capacity of each claim.
     pub size: Size,
     /// StorageClass; `None` for the cluster's default.
     pub class: Option<String>,
-    /// Labels of the claims.
+    /// The user's labels for the PersistentVolumeClaims.
     pub labels: BTreeMap<String, String>,
-    /// Annotations of the claims.
+    /// The user's annotations for the PersistentVolumeClaims.
     pub annotations: BTreeMap<String, String>,
 }
 
 impl VolumeSpec {
-    /// The data volume, and the log volume if there is one.
+    /// Validates and returns the voters' data volume, and their transaction log volume if configured.
     pub(super) fn read(voters: &Voters) -> Result<(Self, Option<Self>), InvalidSpec> {
         let mut files = voters.template.iter().flat_map(|t| &t.volumes);
         if voters.log_storage.is_some() && files.any(|volume| volume.name == LOG_VOLUME) {
@@ -52,14 +52,14 @@ impl VolumeSpec {
         })
     }
 
-    /// Name of the claim of a pod.
+    /// Name of this volume's PersistentVolumeClaim for `pod`.
     pub fn claim_of(&self, pod: &str) -> String {
         format!("{}-{pod}", self.name)
     }
 }
 
 impl ValidatedEnsemble {
-    /// The claim templates of a voter, the data first.
+    /// Returns a voter's volumes: the data volume, then the transaction log volume if configured.
     pub fn volume_specs(&self) -> impl Iterator<Item = &VolumeSpec> {
         std::iter::once(&self.storage).chain(&self.log_storage)
     }

@@ -1,4 +1,4 @@
-//! When servers that work may be restarted: `spec.updates`, in a form that can be asked. Pure.
+//! Parses `spec.updates` and decides whether healthy servers may be restarted at a given time. All times are UTC.
 
 use std::ops::RangeInclusive;
 
@@ -10,41 +10,39 @@ use super::InvalidSpec;
 const MINUTE_S: i64 = 60;
 const DAY_S: i64 = 86_400;
 
-/// Days of a week.
 const WEEK: i64 = 7;
 
-/// The day of the week on which unix time begins, from Monday on.
+/// Weekday of the Unix epoch (a Thursday), where Monday is 0.
 const FIRST_DAY: i64 = 3;
 
-/// How long a window may be, s.
+/// Allowed duration of an update window, in seconds.
 const DURATION_S: RangeInclusive<i64> = 10 * MINUTE_S..=DAY_S;
 
-/// When servers that work may be restarted.
+/// The times at which healthy servers may be restarted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UpdateTimes {
-    /// Not now, whatever the time is.
+    /// If set, no healthy server is restarted, regardless of the windows.
     paused: bool,
-    /// Only in these; at any time if there are none.
+    /// The windows in which restarts are allowed. Empty means at any time.
     windows: Vec<WeeklyWindow>,
 }
 
-/// A window, in seconds.
+/// A maintenance window that recurs weekly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct WeeklyWindow {
-    /// Days on which it begins, from Monday on; every day if empty.
+    /// Weekdays on which the window opens, where Monday is 0. Empty means every day.
     days: Vec<i64>,
-    /// When, since midnight.
+    /// Opening time in seconds since midnight UTC.
     start_s: i64,
-    /// How long it lasts.
     duration_s: i64,
 }
 
 impl UpdateTimes {
-    /// Reads the field of the spec.
+    /// Parses `spec.updates`.
     ///
     /// # Errors
     ///
-    /// When a window is none.
+    /// Fails if a window has an invalid start or duration.
     pub fn read(updates: Option<&Updates>) -> Result<Self, InvalidSpec> {
         let Some(updates) = updates else {
             return Ok(Self::default());
@@ -64,7 +62,7 @@ impl UpdateTimes {
         })
     }
 
-    /// Why no server that works is restarted now, as a reason and in words; `None` where one may be.
+    /// Returns a condition reason and message if healthy servers must not be restarted at `now`; `None` if they may be.
     pub fn hold(&self, now: Timestamp) -> Option<(&'static str, String)> {
         if self.paused {
             let why = "waiting until spec.updates.paused is removed";
@@ -82,7 +80,7 @@ impl UpdateTimes {
                 }
             }
         }
-        // Every window begins within a week: where there is no next one, there are none.
+        // Every window opens within a week, so `next` is `None` only if there are no windows and restarts are allowed.
         let next = Timestamp::from_second(next?).ok()?;
         let why = format!("waiting for the update window at {next}");
         Some(("WaitingForWindow", why))
@@ -111,7 +109,7 @@ impl WeeklyWindow {
         })
     }
 
-    /// When it begins, unix time: from the day before to a week after it.
+    /// Returns the window's opening times in Unix seconds, from the day before `now_s` to a week after it.
     fn begins(&self, now_s: i64) -> impl Iterator<Item = i64> {
         let today = now_s.div_euclid(DAY_S);
         let days = today - 1..=today + WEEK;
