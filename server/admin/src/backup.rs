@@ -1,31 +1,31 @@
-//! What the backup agent beside a server reports, on a port of its own.
+//! The status that the backup agent reports on its own HTTP port.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Port of the agent.
+/// HTTP port of the backup agent.
 pub const BACKUP_PORT: u16 = 8081;
 
-/// The answer of `/v1/backup`.
+/// Response body of `GET /v1/backup`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BackupPage {
-    /// Address of the backup.
+    /// URL of the backup in the object store.
     pub url: String,
-    /// The last transaction in it.
+    /// Zxid of the last backed-up transaction.
     pub archived_zxid: Option<String>,
-    /// The recovery point. `None` until this process has brought the backup up to date.
+    /// Time of the recovery point. `None` until this agent process has brought the backup up to date.
     pub archived_at: Option<Timestamp>,
-    /// The age of the recovery point.
+    /// Age of the recovery point in seconds, or the agent's uptime if there is no recovery point.
     pub behind_seconds: u64,
-    /// The last transaction in the newest snapshot.
+    /// Zxid of the newest snapshot in the backup.
     pub snapshot_zxid: Option<String>,
-    /// When that snapshot was made.
+    /// Upload time of the newest snapshot in the backup.
     pub snapshot_at: Option<Timestamp>,
-    /// Up to where the backup was last read back and found right.
+    /// Zxid up to which the backup was last read back and verified.
     pub proven_zxid: Option<String>,
-    /// When it was restored and compared.
+    /// Time of the last successful verification (test restore) of the backup.
     pub proven_at: Option<Timestamp>,
-    /// What does not work at the moment.
+    /// The agent's current error; `None` if backups are working.
     pub error: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! One HTTP request to an admin port.
+//! A minimal HTTP/1 client that sends a single request to an admin port.
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
@@ -7,22 +7,22 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Why there is no whole answer.
+/// Failure to receive a complete HTTP response.
 #[derive(Debug, thiserror::Error)]
 pub enum ExchangeError {
-    /// The connection broke, or what came was not HTTP.
+    /// The connection failed, or the response was not valid HTTP.
     #[error("HTTP exchange failed: {0}")]
     Http(#[source] hyper::Error),
-    /// The body was cut or too long.
+    /// The response body was truncated or exceeded the size limit.
     #[error("cannot read the answer: {0}")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// One exchange over a connection, whatever it is carried by; at most `len_max` bytes of an answer are read.
+/// Sends one HTTP/1 request over `stream` and returns the response status and body.
 ///
 /// # Errors
 ///
-/// When the connection ends before the answer, or that is longer.
+/// Fails if the connection ends before the response is complete, or if the body exceeds `len_max` bytes.
 pub async fn over<S>(
     stream: S,
     request: Request<Full<Bytes>>,
@@ -48,7 +48,7 @@ where
             .to_bytes();
         Ok((status, body))
     };
-    // The connection must be polled for the exchange to move; it ends with the exchange.
+    // hyper makes progress only while the connection future is polled, so drive it until the response is read.
     tokio::pin!(exchange, connection);
     tokio::select! {
         biased;

@@ -1,4 +1,5 @@
-//! What servers, the operator and the plugin agree on, without Kubernetes.
+//! Admin API types and constants shared by the server, the operator and the kubectl plugin. Has no Kubernetes
+//! dependency.
 
 mod backup;
 pub mod http;
@@ -6,10 +7,11 @@ pub mod status;
 
 pub use backup::{BACKUP_PORT, BackupPage};
 
-/// Admin port of every server: probes, metrics and status.
+/// HTTP port on which every server serves probes, metrics and status.
 pub const ADMIN_PORT: u16 = 8080;
 
-/// The settings that servers take while they run, without `zookeeper.`; docs/configuration.md lists the same.
+/// Config keys that a server reloads without a restart, minus the `zookeeper.` prefix. Keep this list in sync with
+/// docs/configuration.md.
 pub const RUNTIME_KEYS: [&str; 11] = [
     "4lw.commands.whitelist",
     "DigestAuthenticationProvider.superDigest",

@@ -1,212 +1,216 @@
-//! The answer of `GET /v1/status`.
+//! Response types of `GET /v1/status`.
 //!
-//! Readers meet servers of every release, so a new field is an `Option`. `Id` is the type of server ids: those of a
-//! `ZkEnsemble` fit into a `u8`.
+//! Clients must parse responses from servers of every release, so any new field must be an `Option`. The type parameter
+//! `Id` is the type of server ids; the ids of a `ZkEnsemble` fit in a `u8`.
 
 use serde::{Deserialize, Serialize};
 
-/// The answer of `/v1/status`.
+/// Response body of `GET /v1/status`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StatusPage<Id = i64> {
-    /// Version of the server.
+    /// Quorate version that the server runs.
     pub version: String,
-    /// 0 in standalone mode.
+    /// The server's id (`myid`); 0 in standalone mode.
     pub server_id: Id,
-    /// Random text of this process: another one means that it has started again.
+    /// Random id of the server process. A changed value means that the server has restarted.
     #[serde(rename = "life")]
     pub instance_id: String,
-    /// `quorate.ensembleId`.
+    /// Value of the `quorate.ensembleId` setting.
     pub ensemble_id: Option<String>,
-    /// looking, leader, follower, observer or standalone.
+    /// The server's role: `looking`, `leader`, `follower`, `observer` or `standalone`.
     pub role: String,
-    /// election, discovery, synchronization or broadcast.
+    /// The server's Zab phase: `election`, `discovery`, `synchronization` or `broadcast`.
     pub phase: String,
-    /// Whether clients are served.
+    /// Whether the server is serving clients.
     pub serving: bool,
-    /// Whether it has all that it ever acknowledged: whole, lost or damaged. It has no vote unless whole.
+    /// History state: `whole` if the server still has every transaction that it acknowledged, otherwise `lost` or
+    /// `damaged`. The server votes only in state `whole`.
     pub history: String,
-    /// The zxid of a restored state that waits to become the data of this empty server.
+    /// Zxid of a restored backup that is waiting to be installed as the data of this empty server.
     pub restored: Option<String>,
-    /// Whether it is in no config that is in force: it follows without a vote.
+    /// Whether the server is a joining member: it is not in the active config yet and follows without a vote.
     pub joining: bool,
-    /// The migration that it takes part in.
+    /// State of the migration from an old ensemble, if this server is part of one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationPage<Id>>,
-    /// Id of the leader.
+    /// Server id of the current leader, if known.
     pub leader: Option<Id>,
-    /// currentEpoch.
+    /// The server's `currentEpoch`.
     pub epoch: u32,
-    /// Last transaction handed to the log.
+    /// Zxid of the last transaction submitted to the transaction log.
     pub zxid_logged: String,
-    /// Last transaction known to be committed.
+    /// Zxid of the last transaction known to be committed.
     pub zxid_committed: String,
-    /// Last transaction applied.
+    /// Zxid of the last transaction applied to the data tree.
     pub zxid_applied: String,
-    /// Digest of the tree at `zxid_applied`, 16 hexadecimal digits.
+    /// Digest of the data tree at `zxid_applied`, as 16 hexadecimal digits.
     pub digest: String,
     /// Number of znodes.
     pub nodes: u64,
     /// Number of sessions.
     pub sessions: u64,
-    /// Client connections here.
+    /// Number of client connections to this server.
     pub connections: u64,
-    /// Watches here.
+    /// Number of watches registered on this server.
     pub watches: u64,
-    /// Requests under way here.
+    /// Number of client requests in progress on this server.
     pub outstanding: u64,
-    /// The members.
+    /// The ensemble membership as this server knows it.
     pub config: ConfigPage<Id>,
-    /// The settings that change while the server runs; `None`: none do.
+    /// State of the runtime-reloadable settings; `None` if `quorate.settings.revision` is not set.
     pub settings: Option<SettingsPage>,
-    /// As leader: the learners.
+    /// The connected followers and observers. Empty unless this server is the leader.
     pub learners: Vec<LearnerPage<Id>>,
-    /// The election, while this server looks for a leader.
+    /// State of the leader election; present only while this server is looking for a leader.
     pub election: Option<ElectionPage>,
-    /// Failures of TLS or SASL with other servers in the last seconds.
+    /// TLS or SASL failures on connections with other servers in the last ten seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_failures: Option<Vec<String>>,
-    /// The ids under which this server has refused a second running server in the last minute.
+    /// Server ids for which this server rejected a second running instance in the last minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplicate_ids: Option<Vec<i64>>,
-    /// Since the process began.
+    /// Time since the server process started, in ms.
     pub uptime_ms: u64,
 }
 
 impl<Id> StatusPage<Id> {
-    /// Whether the server leads and serves.
+    /// Whether the server is serving clients as the leader or as a standalone server.
     #[must_use]
     pub fn leads(&self) -> bool {
         self.serving && matches!(self.role.as_str(), "leader" | "standalone")
     }
 }
 
-/// The membership that the member runs with.
+/// A server's active membership config, and any pending change to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigPage<Id = i64> {
-    /// Hexadecimal.
+    /// Config version, in hexadecimal.
     pub version: String,
     /// Ids of the voters.
     pub voters: Vec<Id>,
     /// Ids of the observers.
     pub observers: Vec<i64>,
-    /// Whether a change of the members is under way.
+    /// Whether a reconfiguration is proposed but not yet committed.
     pub proposed: bool,
-    /// Ids of the voters that it would make.
+    /// Ids of the voters in the proposed config; empty if no reconfiguration is in progress.
     pub proposed_voters: Vec<Id>,
-    /// The lines of the config in force, one for each member.
+    /// The `server.N=` lines of the active config.
     pub members: Vec<String>,
 }
 
-/// What is in force of the file with the settings.
+/// Reload state of a server's settings file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SettingsPage {
-    /// `quorate.settings.revision` of those in force.
+    /// `quorate.settings.revision` of the active settings.
     pub revision: String,
-    /// Why those in the file are not taken.
+    /// Set if the server rejected the current content of the settings file.
     pub refused: Option<RefusalPage>,
-    /// Keys whose new values wait for the next start.
+    /// Keys whose changed values take effect only after a restart.
     pub pending: Vec<String>,
 }
 
-/// Settings that are not taken.
+/// A settings revision that the server rejected, and the reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RefusalPage {
-    /// Their revision, where it could be read.
+    /// Revision of the rejected settings, if it could be read.
     pub revision: Option<String>,
-    /// What is wrong, where, and what to write instead.
+    /// Error message with the problem, its location and a suggested fix.
     pub error: String,
 }
 
-/// A learner as its leader sees it.
+/// Replication state of a follower or observer, as reported by the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LearnerPage<Id = i64> {
-    /// Its server id.
+    /// The learner's server id.
     pub server_id: Id,
-    /// Whether its acknowledgements count.
+    /// Whether the learner's acknowledgements count towards the quorum.
     pub voter: bool,
-    /// Whether it finished synchronization.
+    /// Whether the learner has finished synchronizing with the leader.
     pub synced: bool,
-    /// Proposals that are not committed and that it has not acknowledged.
+    /// Number of uncommitted proposals that the learner has not acknowledged.
     pub lag: u64,
-    /// Transactions that it is not known to have.
+    /// Number of transactions that the learner has not confirmed receiving.
     pub lag_txns: u64,
-    /// Age of the oldest of them, ms; it grows while nothing is heard of the learner.
+    /// Age in ms of the oldest transaction that the learner has not confirmed. Keeps growing while the learner is
+    /// unresponsive.
     pub lag_ms: u64,
-    /// How it was synchronized; `None`: it has not been yet.
+    /// Method and size of the learner's synchronization; `None` if it has not been synchronized yet.
     pub synchronization: Option<SynchronizationPage>,
 }
 
-/// The migration in `/v1/status`.
+/// The `migration` section of `/v1/status`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationPage<Id = i64> {
-    /// The id of the old server whose place this one takes.
+    /// Id of the old ensemble's server that this server replaces.
     pub server_id: Id,
-    /// Whether it votes, or will after a restart. The old server must not run then.
+    /// Whether this server votes, or will vote after its restart. If true, the old server with the same id must not
+    /// run.
     pub votes: bool,
-    /// The generation of the last request that made it safe to start the old server.
+    /// Generation of the last `release` request, which made it safe to start the old server again.
     pub released: Option<i64>,
-    /// Why it cannot be counted on as a voter.
+    /// Reason why this server cannot currently be relied on as a voter, if any.
     pub problem: Option<String>,
 }
 
-/// The `problem` of a new server that is restarting to take or give up its vote.
+/// Value of [`MigrationPage::problem`] while a migrating server restarts to gain or give up its vote.
 pub const RESTARTING: &str = "it is about to restart";
 
 impl<Id> MigrationPage<Id> {
-    /// Whether the server is restarting to take or give up its vote.
+    /// Whether the server is restarting to gain or give up its vote.
     #[must_use]
     pub fn is_restarting(&self) -> bool {
         self.problem.as_deref() == Some(RESTARTING)
     }
 }
 
-/// An election.
+/// A leader election in progress, as seen by the reporting server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ElectionPage {
-    /// Its round.
+    /// The current election round.
     pub round: i64,
-    /// For how long this server looks for a leader, ms.
+    /// Time that this server has spent looking for a leader, in ms.
     pub looking_ms: u64,
-    /// The voters.
+    /// The last known vote and the reachability of each voter.
     pub voters: Vec<VoterPage>,
 }
 
-/// A voter in an election.
+/// The last known vote and the reachability of one voter during an election.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VoterPage {
-    /// Its server id.
+    /// The voter's server id.
     pub server_id: i64,
-    /// looking, leader, follower or observer, as it said last; `None`: it said nothing in this election.
+    /// The role that the voter last reported: `looking`, `leader`, `follower` or `observer`. `None` if it has sent no
+    /// notification in this election.
     pub role: Option<String>,
-    /// In which round it voted.
+    /// Election round of the voter's last vote.
     pub round: Option<i64>,
-    /// For whom.
+    /// Server id of the candidate that the voter voted for.
     pub votes_for: Option<i64>,
-    /// currentEpoch of that one.
+    /// `currentEpoch` of the candidate that the voter voted for.
     pub epoch: Option<u32>,
-    /// Its last transaction.
+    /// Last zxid of the candidate that the voter voted for.
     pub zxid: Option<String>,
-    /// For how long it has not been reached, ms; `None`: it is.
+    /// Time for which the voter has been unreachable, in ms; `None` if it is reachable.
     pub unreachable_ms: Option<u64>,
 }
 
-/// How the leader synchronized a learner.
+/// Method and size of a learner's synchronization with the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SynchronizationPage {
-    /// DIFF, DIFF from the log, TRUNC or SNAP.
+    /// Synchronization method: `DIFF`, `DIFF from the log`, `TRUNC` or `SNAP`.
     pub how: String,
-    /// Transactions that it was sent.
+    /// Number of transactions sent to the learner.
     pub txns: u64,
-    /// Bytes of them, or of the snapshot.
+    /// Size in bytes of the transactions or the snapshot sent to the learner.
     pub bytes: u64,
 }
 
@@ -214,7 +218,7 @@ pub struct SynchronizationPage {
 mod tests {
     use super::*;
 
-    /// What a server of the first release answers.
+    /// A `/v1/status` response from release 0.1.0, which must remain parseable.
     const RELEASED: &str = r#"{"version":"0.1.0","serverId":2,"life":"x","ensembleId":"u","role":"leader",
         "phase":"broadcast","serving":true,"history":"whole","joining":false,"leader":2,"epoch":3,
         "zxidLogged":"0x300000005","zxidCommitted":"0x300000005","zxidApplied":"0x300000005",

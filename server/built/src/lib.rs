@@ -1,21 +1,22 @@
-//! The date of the sources that a binary is built from.
+//! Provides the commit timestamp of the sources at compile time.
 //!
-//! This is a macro and no build script, so that a new commit has Cargo build the file anew that asks for the date,
-//! and nothing else. A build script, or a crate with the date in it, would take the whole server along.
+//! This is a proc macro rather than a build script so that a new commit recompiles only the crate that invokes the
+//! macro. A build script, or a crate that contains the date, would force a rebuild of the whole server.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use proc_macro::TokenStream;
 
-/// The variable by which builds are made reproducible: s since 1970.
+/// Standard environment variable for reproducible builds; holds a Unix timestamp in seconds.
 const VARIABLE: &str = "SOURCE_DATE_EPOCH";
 
-/// Files that change with the commit that is checked out; the first that there is counts.
+/// Files in the git directory that change with the checked-out commit. The first that exists is tracked.
 const OF_COMMITS: [&str; 2] = ["logs/HEAD", "HEAD"];
 
-/// When the sources were committed, s since 1970, as an `Option<i64>`: `SOURCE_DATE_EPOCH`, or else the date of
-/// the commit that is checked out. `None`: neither is known.
+/// Expands to the commit time of the sources in Unix seconds, as an `Option<i64>`.
+///
+/// Uses `SOURCE_DATE_EPOCH` if set, otherwise the date of the checked-out commit, and `None` if neither is available.
 #[proc_macro]
 pub fn built_at(_: TokenStream) -> TokenStream {
     let variable = std::env::var(VARIABLE).ok();
@@ -28,7 +29,7 @@ pub fn built_at(_: TokenStream) -> TokenStream {
     code.parse().unwrap_or_default()
 }
 
-/// What the variable says; empty is as good as none.
+/// Parses the value of `SOURCE_DATE_EPOCH`. An empty value counts as unset.
 fn reported(variable: Option<&str>) -> Result<Option<i64>, String> {
     let text = variable.unwrap_or_default().trim();
     if text.is_empty() {
@@ -39,7 +40,8 @@ fn reported(variable: Option<&str>) -> Result<Option<i64>, String> {
     seconds.map(Some).ok_or_else(why)
 }
 
-/// The expression that the macro becomes. It names what it depends on to Cargo: the variable, and a file.
+/// Generates the macro's expansion. The code references `SOURCE_DATE_EPOCH` and `file`, so that Cargo rebuilds the
+/// caller when either changes.
 fn expression(seconds: Option<i64>, file: Option<PathBuf>) -> String {
     let file = file.map_or_else(String::new, |file| {
         format!("const _: &[u8] = ::core::include_bytes!({file:?});")
@@ -53,7 +55,7 @@ fn expression(seconds: Option<i64>, file: Option<PathBuf>) -> String {
     )
 }
 
-/// What git answers in a directory; `None`: there is no git, or no commit.
+/// Runs git in `dir` and returns its trimmed output; `None` if git is missing or the command fails.
 fn git(here: &Path, arguments: &[&str]) -> Option<String> {
     let mut command = Command::new("git");
     let output = command.args(arguments).current_dir(here).output().ok()?;

@@ -1,4 +1,4 @@
-//! The connect string: servers separated by commas, then maybe the path below which the client lives
+//! Parses a connect string: comma-separated servers and an optional chroot path
 //! (`org.apache.zookeeper.client.ConnectStringParser`).
 
 use std::fmt;
@@ -7,13 +7,13 @@ use std::net::Ipv6Addr;
 use super::error::ClientError;
 use super::path;
 
-/// Where clients are served when the string names no port.
+/// Client port used when the connect string gives none.
 const PORT_DEFAULT: u16 = 2181;
 
-/// One server.
+/// Host and client port of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
-    /// Name or literal address, without brackets.
+    /// Host name or IP address; IPv6 addresses have no brackets.
     pub host: String,
     /// Client port.
     pub port: u16,
@@ -29,20 +29,20 @@ impl fmt::Display for Address {
     }
 }
 
-/// A connect string, taken apart.
+/// A parsed connect string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connect {
-    /// At least one.
+    /// The servers to try; never empty.
     pub servers: Vec<Address>,
-    /// The path in front of every path of this client; empty when there is none.
+    /// Prefix added to every path that this client sends; empty if there is no chroot.
     pub chroot: String,
 }
 
 impl Connect {
-    /// Reads `host:port[,host:port..][/chroot]`.
+    /// Parses `host:port[,host:port..][/chroot]`.
     ///
     /// # Errors
-    /// No server in it, a port that is none, or a bad path.
+    /// Fails if there is no server, or if a host, a port or the chroot path is invalid.
     pub fn parse(text: &str) -> Result<Self, ClientError> {
         let bad = |why: String| ClientError::Address {
             text: text.to_owned(),
@@ -82,8 +82,9 @@ fn parse_server(text: &str) -> Result<Address, String> {
             (host, port.strip_prefix(':'))
         }
         None => match text.rsplit_once(':') {
-            // An address of version 6 without brackets: Apache's client takes what is behind the last colon for the
-            // port. It is one where an address is left without it, and it may not be a part of that.
+            // IPv6 address without brackets. Apache's client always treats the last group as the port. Do so only if
+            // the rest is a valid address, and either the group looks like a port or the whole text is not a valid
+            // address.
             Some((head, tail))
                 if head.contains(':') && !(is_v6(head) && (is_port(tail) || !is_v6(text))) =>
             {
@@ -113,14 +114,14 @@ fn parse_server(text: &str) -> Result<Address, String> {
     })
 }
 
-/// Whether this is an address of version 6, maybe with a zone.
+/// Whether `text` is an IPv6 address, with or without a `%zone` suffix.
 fn is_v6(text: &str) -> bool {
     let (address, _) = text.split_once('%').unwrap_or((text, ""));
     address.parse::<Ipv6Addr>().is_ok()
 }
 
-/// Whether this may be meant as a port: groups of an address are hexadecimal and have up to four digits, so a
-/// shorter number is one of them.
+/// Whether the last group of an unbracketed IPv6 address is probably a port. Numbers below 1024 are treated as part of
+/// the address.
 fn is_port(text: &str) -> bool {
     text.len() >= 4 && text.parse::<u16>().is_ok_and(|port| port >= 1024)
 }

@@ -1,4 +1,4 @@
-//! One connection: frames in and out.
+//! Sends and receives length-prefixed frames on one server connection.
 
 use std::io;
 
@@ -10,17 +10,17 @@ use zk_wire::jute::Reader;
 
 use super::transport::Stream;
 
-/// Longest frame that is taken from a server.
+/// Maximum length of a frame accepted from a server, in bytes.
 const FRAME_LEN_MAX: usize = 64 << 20;
 
-/// An open connection.
+/// A server connection and its read buffer.
 pub(super) struct Connection {
     stream: Box<dyn Stream>,
     unread: BytesMut,
 }
 
 impl Connection {
-    /// Asks for a session on a fresh stream.
+    /// Performs the session handshake on a newly opened stream.
     pub(super) async fn open(
         stream: Box<dyn Stream>,
         request: &ConnectRequest,
@@ -35,7 +35,7 @@ impl Connection {
         Ok((connection, response))
     }
 
-    /// Sends one frame.
+    /// Sends `content` as one length-prefixed frame.
     pub(super) async fn send(&mut self, content: &[u8]) -> io::Result<()> {
         let len = i32::try_from(content.len()).map_err(io::Error::other)?;
         let mut raw = Vec::with_capacity(content.len() + 4);
@@ -45,7 +45,7 @@ impl Connection {
         self.stream.flush().await
     }
 
-    /// The next frame; may be given up at any time without losing bytes.
+    /// Reads the next frame. Cancel-safe: partial data stays in the read buffer.
     async fn frame(&mut self) -> io::Result<Bytes> {
         loop {
             let whole = frame::take_frame(&mut self.unread, 0, FRAME_LEN_MAX);
@@ -58,7 +58,7 @@ impl Connection {
         }
     }
 
-    /// The next reply or event; may be given up at any time without losing bytes.
+    /// Reads the next reply or watch event. Cancel-safe: partial data stays in the read buffer.
     pub(super) async fn reply(&mut self) -> io::Result<(ReplyHeader, Reader)> {
         let mut reader = Reader::unlimited(self.frame().await?);
         let header = ReplyHeader::decode(&mut reader).map_err(io::Error::other)?;

@@ -1,4 +1,4 @@
-//! Why a call of the client did not succeed.
+//! The client's error type, and Apache's messages for error codes.
 
 use std::path::PathBuf;
 
@@ -6,49 +6,49 @@ use thiserror::Error;
 use zk_wire::DecodeError;
 use zk_wire::client::ErrorCode;
 
-/// Error numbers that only the client side uses (`KeeperException.Code`).
+/// Codes from `KeeperException.Code` for connection loss and timeouts.
 pub mod code {
-    /// The connection went before the reply came; whether a write was done is unknown.
+    /// The connection was lost before the reply arrived, so the outcome of a write is unknown.
     pub const CONNECTION_LOSS: i32 = -4;
-    /// No reply in time.
+    /// The operation timed out.
     pub const OPERATION_TIMEOUT: i32 = -7;
 }
 
-/// A call that failed.
+/// Error returned by client operations.
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// The server's answer, or one of [`code`].
+    /// An error code from the server, or one of the [`code`] constants.
     #[error("{}", keeper_message(*.0, None))]
     Code(i32),
-    /// A path that must not be sent.
+    /// The path failed client-side validation and was not sent.
     #[error("{0}")]
     Path(String),
-    /// The session is over: closed, expired or refused.
+    /// The session has ended: it was closed, it expired, or authentication failed.
     #[error("Not connected")]
     Closed,
-    /// Bytes that are no reply.
+    /// The server's reply could not be decoded.
     #[error("cannot read the reply of the server: {0}")]
     Reply(#[from] DecodeError),
-    /// A connect string that names no servers.
+    /// The connect string is invalid.
     #[error("{text:?} is not a list of servers: {why}; write for example 127.0.0.1:2181")]
     Address {
-        /// As given.
+        /// The invalid connect string.
         text: String,
-        /// What is wrong.
+        /// Description of the syntax error.
         why: String,
     },
-    /// A certificate or key that cannot be used.
+    /// A TLS certificate or key file is unusable.
     #[error("{}: {why}", file.display())]
     Tls {
-        /// Path of the file.
+        /// Path of the certificate or key file.
         file: PathBuf,
-        /// What is wrong.
+        /// Reason why the file is unusable.
         why: String,
     },
 }
 
 impl ClientError {
-    /// The error number, when the server or the connection gave one.
+    /// Returns the ZooKeeper error code, if this error has one.
     #[must_use]
     pub fn code(&self) -> Option<i32> {
         match self {
@@ -61,14 +61,14 @@ impl ClientError {
         }
     }
 
-    /// Whether it is this answer of the server.
+    /// Whether this error carries the given ZooKeeper error code.
     #[must_use]
     pub fn is(&self, code: ErrorCode) -> bool {
         self.code() == Some(code.to_wire())
     }
 }
 
-/// The text of an error number, as Apache's exceptions have it.
+/// Formats an error code exactly like the message of Apache's `KeeperException`.
 #[must_use]
 pub fn keeper_message(code: i32, path: Option<&str>) -> String {
     let name = match code {

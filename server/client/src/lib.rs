@@ -1,12 +1,11 @@
-//! A small asynchronous client: one session that moves from server to server.
+//! A small asynchronous ZooKeeper client that keeps one session alive across servers.
 //!
-//! [`Client`] hands requests to a task that owns the connection. The task numbers them, pings, tells
-//! what happens to the session and to watched nodes in a stream of [`Notice`]s, and when a connection
-//! breaks takes the same session, its identities and its watches to the next server. Requests that
-//! were under way then fail with `ConnectionLoss`, as in Apache's client: whether they were done is
-//! unknown.
+//! [`Client`] passes requests to a background task that owns the connection. The task assigns xids, sends pings, and
+//! reports session state changes and watch events as a stream of [`WatchedEvent`]s. When the connection breaks, it
+//! resumes the session on the next server and restores its credentials and watches there. Requests in flight then fail
+//! with `ConnectionLoss`, as in Apache's client: their outcome is unknown.
 //!
-//! What is left out: SASL, and any retry on behalf of the caller.
+//! SASL and automatic retries are not supported.
 
 mod address;
 mod connection;
@@ -30,44 +29,44 @@ pub use path::validate;
 pub use transport::{Tls, TlsFiles};
 pub use watches::{Removal, Removed, WatchKind};
 
-/// Requests that may wait for the connection at once.
+/// Maximum number of requests queued for the session task.
 const CALLS_MAX: usize = 1024;
 
-/// Notices that may wait for their reader; when it is slow, the connection waits for it.
+/// Maximum number of undelivered events. When the queue is full, the session task blocks until the consumer catches up.
 const NOTICES_MAX: usize = 1024;
 
-/// How to reach an ensemble.
+/// Connection settings for a [`Client`].
 #[derive(Clone)]
 pub struct Options {
-    /// Where, and below which path.
+    /// Server addresses and chroot path.
     pub connect: Connect,
-    /// Wanted time-out of the session.
+    /// Requested session timeout.
     pub timeout: Duration,
-    /// Whether a server that only reads will do.
+    /// Whether the client accepts a server in read-only mode.
     pub read_only: bool,
-    /// `None`: plain.
+    /// TLS configuration; `None` connects in plaintext.
     pub tls: Option<Tls>,
 }
 
-/// Where a session stands (`ZooKeeper.States`).
+/// State of the client's session (`ZooKeeper.States`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// Looking for a server.
+    /// The client is trying to connect to a server.
     Connecting,
-    /// A server has it.
+    /// The client is connected to a server.
     Connected,
-    /// A server without a quorum has it; only reads work.
+    /// The client is connected to a server that has no quorum and serves only reads.
     ConnectedReadOnly,
-    /// The servers gave it up.
+    /// The ensemble has expired the session.
     Expired,
-    /// An identity was refused.
+    /// The server rejected the client's credentials.
     AuthFailed,
-    /// Closed by this client.
+    /// The client has closed the session.
     Closed,
 }
 
 impl State {
-    /// Whether requests make sense.
+    /// Whether the session has not ended, so that requests can still be submitted.
     #[must_use]
     pub fn is_alive(self) -> bool {
         matches!(
@@ -76,13 +75,13 @@ impl State {
         )
     }
 
-    /// Whether a server has the session.
+    /// Whether the client is connected to a server, read-only or not.
     #[must_use]
     pub fn is_connected(self) -> bool {
         matches!(self, Self::Connected | Self::ConnectedReadOnly)
     }
 
-    /// The name of Apache's constant.
+    /// Returns the name of the matching `ZooKeeper.States` constant.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -95,57 +94,57 @@ impl State {
     }
 }
 
-/// A notification (`WatchedEvent`).
+/// A watch event or a session state change (Apache's `WatchedEvent`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
-    /// `SyncConnected`, `Disconnected`, `Expired` and so on.
+    /// Apache's `KeeperState` name, such as `SyncConnected`, `Disconnected` or `Expired`.
     pub state: &'static str,
-    /// `NodeCreated` and so on; `None` is the word for a change of state.
+    /// Apache's `EventType` name, such as `NodeCreated`; the string `"None"` for a session state change.
     pub kind: &'static str,
-    /// Of the node; `None` for a change of state.
+    /// Path of the watched znode; `None` for a session state change.
     pub path: Option<String>,
-    /// The transaction; -1 when there is none.
+    /// Zxid of the transaction that triggered the event, or -1 if there is none.
     pub zxid: i64,
 }
 
-/// What to do besides sending a request and returning its reply.
+/// Change that a request makes to the client's own session state once its reply arrives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Effect {
     Nothing,
-    /// The reply sets a watch on the path.
+    /// Records a watch of this kind on the path.
     Watch(WatchKind, String),
-    /// Watches go, here as well as there.
+    /// Removes the matching watches on the path from the client's watch table.
     Unwatch(Removal, String),
-    /// The identity is presented again on the next server.
+    /// Stores the credentials, to resend them after each reconnect.
     Identity,
-    /// The session is over.
+    /// Ends the session.
     Close,
 }
 
-/// A request on its way to the connection.
+/// A request queued for the session task, with the channel for its reply.
 struct Call {
     request: Request,
     effect: Effect,
     answer: oneshot::Sender<Result<Response, ClientError>>,
 }
 
-/// A request that was sent.
+/// A request that was sent and is waiting for its reply.
 struct Sent {
     xid: Xid,
     op: OpCode,
     call: Call,
 }
 
-/// What is known about the session besides its state.
+/// Session state and id, as published by the session task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// Where it stands.
+    /// Current state of the session.
     pub state: State,
-    /// Its id; `None` before the first server has granted one.
+    /// The session id; `None` until the first handshake succeeds.
     pub session: Option<SessionId>,
 }
 
-/// A session with an ensemble. Dropping it leaves the session to its time-out.
+/// Handle to a ZooKeeper session. Dropping it does not close the session, which then expires after its timeout.
 pub struct Client {
     calls: mpsc::Sender<Call>,
     status: watch::Receiver<Status>,
@@ -153,7 +152,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Begins to connect, inside of a tokio runtime.
+    /// Spawns the session task and returns the client and its event stream. Must be called inside a tokio runtime.
     #[must_use]
     pub fn start(options: Options) -> (Self, mpsc::Receiver<Notice>) {
         let (calls, calls_in) = mpsc::channel(CALLS_MAX);
@@ -173,19 +172,19 @@ impl Client {
         (client, notices_in)
     }
 
-    /// Where the session stands.
+    /// Returns the current state of the session.
     #[must_use]
     pub fn state(&self) -> State {
         self.status.borrow().state
     }
 
-    /// Its id, once a server has granted one.
+    /// Returns the session id; `None` until the first handshake succeeds.
     #[must_use]
     pub fn session(&self) -> Option<SessionId> {
         self.status.borrow().session
     }
 
-    /// Waits until a server has the session, at most for `limit`; says whether one has.
+    /// Waits up to `limit` for a connection to a server. Returns false on timeout or if the session has ended.
     pub async fn connected(&self, limit: Duration) -> bool {
         let mut status = self.status.clone();
         let ready = status.wait_for(|s| s.state.is_connected() || !s.state.is_alive());

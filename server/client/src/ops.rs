@@ -1,4 +1,4 @@
-//! The operations of a client, one function each: check the path, ask, unwrap the reply.
+//! The ZooKeeper operations of [`Client`]. Each validates the path, sends the request and unpacks the reply.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -17,27 +17,27 @@ use super::path::validate;
 use super::watches::{Removal, WatchKind};
 use super::{Client, Effect};
 
-/// Which kind of node to create.
+/// The kind of znode to create (Apache's `CreateMode`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateMode {
-    /// Stays.
+    /// A znode that exists until a client deletes it.
     Persistent,
-    /// Stays, with a number behind its name.
+    /// A persistent znode with a sequence number appended to its name.
     PersistentSequential,
-    /// Goes with the session.
+    /// A znode that is deleted when its session ends.
     Ephemeral,
-    /// Goes with the session, with a number behind its name.
+    /// An ephemeral znode with a sequence number appended to its name.
     EphemeralSequential,
-    /// Goes when it had children and has none any more.
+    /// A znode that the server deletes after its last child is deleted.
     Container,
-    /// Goes when it was not changed for so many ms and has no children.
+    /// A znode that the server deletes once it has no children and has been unmodified for this many ms.
     Ttl(i64),
-    /// The same, with a number behind its name.
+    /// A TTL znode (time to live in ms) with a sequence number appended to its name.
     TtlSequential(i64),
 }
 
 impl CreateMode {
-    /// Whether a number is appended.
+    /// Whether the server appends a sequence number to the znode's name.
     #[must_use]
     pub fn is_sequential(self) -> bool {
         matches!(
@@ -59,17 +59,17 @@ impl CreateMode {
     }
 }
 
-/// Data and Stat of a node.
+/// The data and `Stat` of a znode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeData {
-    /// `None` is null.
+    /// The znode's data; `None` if it is null.
     pub data: Option<Bytes>,
-    /// The rest.
+    /// The znode's metadata.
     pub stat: Stat,
 }
 
 impl Client {
-    /// The path as the server knows it.
+    /// Prepends the chroot to a client path.
     fn server_path(&self, path: &str) -> String {
         match (self.chroot.as_str(), path) {
             ("", path) => path.to_owned(),
@@ -95,10 +95,10 @@ impl Client {
         }
     }
 
-    /// Creates a node; gives its path.
+    /// Creates a znode and returns its path, including any sequence number.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NodeExists` if the path exists, `NoNode` if the parent is missing, or another [`ClientError`].
     pub async fn create(
         &self,
         path: &str,
@@ -124,20 +124,20 @@ impl Client {
         }
     }
 
-    /// Deletes a node; `version` -1 means any.
+    /// Deletes a znode. A `version` of -1 matches any version.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `BadVersion`, `NotEmpty` or another [`ClientError`].
     pub async fn delete(&self, path: &str, version: i32) -> Result<(), ClientError> {
         let path = self.checked(path)?;
         self.ask(Request::Delete { path, version }).await?;
         Ok(())
     }
 
-    /// Deletes nodes, all or none of them.
+    /// Deletes the given znodes atomically in one multi.
     ///
     /// # Errors
-    /// See [`ClientError`]; the error of the first node that could not be deleted.
+    /// Fails with the [`ClientError`] of the first znode that could not be deleted.
     pub async fn delete_all(&self, paths: &[String]) -> Result<(), ClientError> {
         let mut ops = Vec::with_capacity(paths.len());
         for path in paths {
@@ -158,10 +158,10 @@ impl Client {
         }
     }
 
-    /// The Stat of a node; `watch` also for the creation of one that is not there.
+    /// Returns the `Stat` of a znode. With `watch`, sets a watch even if the znode does not exist.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode` if the znode does not exist, or with another [`ClientError`].
     pub async fn exists(&self, path: &str, watch: bool) -> Result<Stat, ClientError> {
         let path = self.checked(path)?;
         let effect = Self::effect(watch, WatchKind::Exist, &path);
@@ -171,10 +171,10 @@ impl Client {
         }
     }
 
-    /// Data and Stat of a node.
+    /// Returns the data and `Stat` of a znode, and optionally sets a data watch.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn get_data(&self, path: &str, watch: bool) -> Result<NodeData, ClientError> {
         let path = self.checked(path)?;
         self.data_at(path, watch).await
@@ -188,10 +188,10 @@ impl Client {
         }
     }
 
-    /// Replaces the data of a node; `version` -1 means any.
+    /// Replaces the data of a znode. A `version` of -1 matches any version.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `BadVersion` or another [`ClientError`].
     pub async fn set_data(
         &self,
         path: &str,
@@ -211,10 +211,10 @@ impl Client {
         }
     }
 
-    /// Names of the children, unsorted, and the Stat of the node.
+    /// Returns the unsorted child names and the `Stat` of a znode, and optionally sets a child watch.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn children(
         &self,
         path: &str,
@@ -231,10 +231,10 @@ impl Client {
         }
     }
 
-    /// The ACL of a node and its Stat.
+    /// Returns the ACL and `Stat` of a znode.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
         let path = self.checked(path)?;
         match self.ask(Request::GetAcl { path }).await? {
@@ -243,10 +243,10 @@ impl Client {
         }
     }
 
-    /// Replaces the ACL of a node; `version` is the ACL's, -1 means any.
+    /// Replaces the ACL of a znode. `version` is the expected ACL version; -1 matches any.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `BadVersion`, `InvalidAcl` or another [`ClientError`].
     pub async fn set_acl(
         &self,
         path: &str,
@@ -262,20 +262,20 @@ impl Client {
         }
     }
 
-    /// Waits until the server has what the leader had when this was asked.
+    /// Waits until the connected server has applied everything that the leader had committed when the request was sent.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails if the path is invalid, the connection is lost or the session has ended.
     pub async fn sync(&self, path: &str) -> Result<(), ClientError> {
         let path = Some(self.checked(path)?);
         self.ask(Request::Sync { path }).await?;
         Ok(())
     }
 
-    /// Presents an identity, here and on every later server.
+    /// Adds credentials to the session. The client resends them after every reconnect.
     ///
     /// # Errors
-    /// See [`ClientError`]; a refusal ends the session.
+    /// Fails with `AuthFailed`, which also ends the session, or with another [`ClientError`].
     pub async fn add_auth(&self, scheme: &str, auth: Bytes) -> Result<(), ClientError> {
         let request = Request::Auth {
             scheme: Some(scheme.to_owned()),
@@ -285,10 +285,10 @@ impl Client {
         Ok(())
     }
 
-    /// The identities of this connection.
+    /// Returns the identities that the server has authenticated for this connection.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails if the connection is lost or the session has ended.
     pub async fn who_am_i(&self) -> Result<Vec<ClientInfo>, ClientError> {
         match self.ask(Request::WhoAmI).await? {
             Response::WhoAmI(identities) => Ok(identities),
@@ -296,10 +296,10 @@ impl Client {
         }
     }
 
-    /// Sets a persistent watch, with everything below if `recursive`.
+    /// Sets a persistent watch on `path`; with `recursive`, it also covers all descendants.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails if the path is invalid, the server rejects the watch or the connection is lost.
     pub async fn add_watch(&self, path: &str, recursive: bool) -> Result<(), ClientError> {
         let path = self.checked(path)?;
         let kind = if recursive {
@@ -313,10 +313,11 @@ impl Client {
         Ok(())
     }
 
-    /// Removes watches of this session.
+    /// Removes this session's watches of the given type from `path`.
     ///
     /// # Errors
-    /// See [`ClientError`]; `NoWatcher` when there are none, which is known without asking.
+    /// Fails with `NoWatcher`, without contacting the server, if there is no such watch, or with another
+    /// [`ClientError`].
     pub async fn remove_watches(&self, path: &str, what: Removal) -> Result<(), ClientError> {
         let path = self.checked(path)?;
         let effect = Effect::Unwatch(what, path.clone());
@@ -326,10 +327,10 @@ impl Client {
         Ok(())
     }
 
-    /// Paths of the ephemerals of this session, at or below a path.
+    /// Returns the paths of this session's ephemeral znodes that start with `prefix`.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails if the prefix is not a valid path, the connection is lost or the session has ended.
     pub async fn ephemerals(&self, prefix: &str) -> Result<Vec<String>, ClientError> {
         let prefix = Some(self.checked(prefix)?);
         match self.ask(Request::GetEphemerals { prefix }).await? {
@@ -338,10 +339,10 @@ impl Client {
         }
     }
 
-    /// How many nodes there are below a path.
+    /// Returns the number of descendants of a znode.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn all_children_number(&self, path: &str) -> Result<i32, ClientError> {
         let path = self.checked(path)?;
         match self.ask(Request::GetAllChildrenNumber { path }).await? {
@@ -350,18 +351,18 @@ impl Client {
         }
     }
 
-    /// The membership, whatever path this client lives below.
+    /// Reads the ensemble membership from `/zookeeper/config`, ignoring the chroot.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails if the server rejects the read, the connection is lost or the session has ended.
     pub async fn config(&self, watch: bool) -> Result<NodeData, ClientError> {
         self.data_at("/zookeeper/config".to_owned(), watch).await
     }
 
-    /// Changes the membership; gives the new one.
+    /// Changes the ensemble membership and returns the new config.
     ///
     /// # Errors
-    /// See [`ClientError`].
+    /// Fails with `ReconfigDisabled`, `ReconfigInProgress`, `NewConfigNoQuorum` or another [`ClientError`].
     pub async fn reconfig(&self, change: ReconfigRequest) -> Result<NodeData, ClientError> {
         match self.ask(Request::Reconfig(change)).await? {
             Response::Data(data, stat) => Ok(NodeData { data, stat }),
@@ -369,10 +370,10 @@ impl Client {
         }
     }
 
-    /// Ends the session.
+    /// Closes the session. Succeeds if the session has already ended.
     ///
     /// # Errors
-    /// See [`ClientError`]; a session that is over already is none.
+    /// Fails if the connection is lost before the reply arrives.
     pub async fn close(&self) -> Result<(), ClientError> {
         match self.call(Request::CloseSession, Effect::Close).await {
             Ok(_) | Err(ClientError::Closed) => Ok(()),

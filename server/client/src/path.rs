@@ -1,10 +1,10 @@
-//! Which paths a client lets through, in the words of Apache's client
+//! Client-side path validation, with the same error messages as Apache's client
 //! (`org.apache.zookeeper.common.PathUtils`).
 
-/// Checks a path before it is sent; `sequential` paths get a number behind them and may end in `/`.
+/// Validates a znode path. A `sequential` path may end in `/`, because the server appends a number to it.
 ///
 /// # Errors
-/// What is wrong with it, as Apache's client says it.
+/// Returns the message of Apache's client if the path is invalid.
 pub fn validate(path: &str, sequential: bool) -> Result<(), String> {
     if path.is_empty() {
         return Err("Path length must be > 0".into());

@@ -1,5 +1,5 @@
-//! The task behind a [`super::Client`]: finds a server, keeps the session, and goes to the next
-//! server when the connection breaks (`org.apache.zookeeper.ClientCnxn`).
+//! The background task of a [`super::Client`]: connects to a server, keeps the session alive, and fails over to the
+//! next server when the connection breaks (`org.apache.zookeeper.ClientCnxn`).
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,7 +22,7 @@ use super::transport;
 use super::watches::{Removed, Watches, left_by};
 use super::{Call, Effect, Notice, Options, Sent, State, Status};
 
-/// Numbers that mean something else than a request of a caller (`ClientCnxn`).
+/// Reserved xids for pings, auth packets and watch re-registration (`ClientCnxn`).
 mod xid {
     use zk_wire::Xid;
 
@@ -31,20 +31,20 @@ mod xid {
     pub(super) const SET_WATCHES: Xid = Xid(-8);
 }
 
-/// Requests that may be under way at once.
+/// Maximum number of requests in flight on the connection.
 const UNDER_WAY_MAX: usize = 1000;
 
-/// Between two rounds over all servers.
+/// Delay before retrying after every server has failed once.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 
-/// Least time for an attempt to connect.
+/// Minimum timeout for a connection attempt.
 const DIAL_MIN: Duration = Duration::from_millis(1000);
 
-/// Why a connection is left.
+/// Reason why the client stops using a connection.
 enum End {
-    /// It broke: on to the next server.
+    /// The connection failed; the session continues on the next server.
     Broken(io::Error),
-    /// The session is over.
+    /// The session has ended in this final state.
     Over(State),
 }
 
@@ -59,16 +59,16 @@ pub(super) struct Session {
     calls: mpsc::Receiver<Call>,
     notices: mpsc::Sender<Notice>,
     status: watch::Sender<Status>,
-    /// As the last server granted it.
+    /// Session id, password and timeout from the last successful handshake.
     granted: Option<ConnectResponse>,
     seen: Zxid,
     next_xid: i32,
     under_way: VecDeque<Sent>,
     identities: Vec<Request>,
     watches: Watches,
-    /// Which server is next.
+    /// Round-robin index of the next server to try.
     turn: usize,
-    /// What was last said about servers that do not answer, so that it is not said again and again.
+    /// The last logged connection error, kept to suppress repeated warnings.
     problem: String,
 }
 
@@ -79,7 +79,7 @@ impl Session {
         notices: mpsc::Sender<Notice>,
         status: watch::Sender<Status>,
     ) -> Self {
-        // Clients spread over the servers: each begins with another one.
+        // Start at a pseudo-random server to spread clients across the ensemble.
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let turn = clock.map_or(0, |now| now.subsec_micros() as usize);
         Self {
@@ -98,7 +98,7 @@ impl Session {
         }
     }
 
-    /// Runs until the session is over or the client is dropped.
+    /// Runs until the session ends or the `Client` is dropped.
     pub(super) async fn run(mut self) {
         let over = loop {
             if self.calls.is_closed() && self.calls.is_empty() {
@@ -129,7 +129,8 @@ impl Session {
         self.enter(over, Some(word)).await;
     }
 
-    /// Tries one server after the other until one takes the session.
+    /// Tries the servers round-robin until one accepts the session. Returns the final state as `Err` if the session
+    /// ends first.
     async fn find_server(&mut self) -> Result<Connection, State> {
         loop {
             for _ in 0..self.options.connect.servers.len() {
@@ -151,7 +152,7 @@ impl Session {
                     Err(why) => self.warn(why),
                 }
             }
-            // Nobody is there: who waits gets an error, and may ask again.
+            // No server is reachable: fail the queued requests, so that their callers can retry.
             while let Ok(call) = self.calls.try_recv() {
                 if call.effect == Effect::Close {
                     drop(call.answer.send(Ok(Response::Empty)));
@@ -204,7 +205,7 @@ impl Session {
         }
     }
 
-    /// Uses a connection until it breaks or the session is over.
+    /// Exchanges requests and replies on `connection` until it breaks or the session ends.
     async fn serve(&mut self, mut connection: Connection) -> End {
         match self.converse(&mut connection).await {
             Ok(state) => End::Over(state),
@@ -274,7 +275,7 @@ impl Session {
         connection.send(&raw).await
     }
 
-    /// Takes a reply or an event; gives the state in which the session ends, if it does.
+    /// Handles a reply or watch event. Returns the session's final state if the reply ends the session.
     async fn receive(&mut self, header: ReplyHeader, mut r: Reader) -> io::Result<Option<State>> {
         if header.zxid > 0 {
             self.seen = self.seen.max(Zxid::from_wire(header.zxid));
@@ -285,7 +286,7 @@ impl Session {
             self.tell(event, header.zxid).await;
             return Ok(None);
         }
-        // Servers answer auth at once, all others in the order in which they came.
+        // Servers answer auth packets immediately, and all other requests in FIFO order.
         let at = match header.xid {
             xid::PING | xid::SET_WATCHES => return Ok(None),
             xid::AUTH => self.under_way.iter().position(|s| s.xid == xid::AUTH),
@@ -297,7 +298,7 @@ impl Session {
             }
         };
         let Some(sent) = at.and_then(|at| self.under_way.remove(at)) else {
-            // An identity that was presented again.
+            // No caller is waiting: this reply is for credentials that were resent after a reconnect.
             return Ok((header.err != 0).then_some(State::AuthFailed));
         };
         let over = self.settle(&sent.call, header.err).await;
@@ -310,7 +311,8 @@ impl Session {
         Ok(over)
     }
 
-    /// Does what a reply brings with it.
+    /// Applies the `SessionEffect` of an answered request. Returns the session's final state if the reply ends the
+    /// session.
     async fn settle(&mut self, call: &Call, err: i32) -> Option<State> {
         match &call.effect {
             Effect::Watch(kind, path) => {
@@ -348,7 +350,7 @@ impl Session {
         self.notice("SyncConnected", kind, Some(path), zxid).await;
     }
 
-    /// A path as the caller knows it.
+    /// Strips the chroot from a server path.
     fn client_path(&self, path: &str) -> String {
         match path.strip_prefix(&self.options.connect.chroot) {
             Some("") => "/".to_owned(),
@@ -379,7 +381,7 @@ impl Session {
             path,
             zxid,
         };
-        // Nobody listens any more: nothing to tell.
+        // Ignore the error: the caller may have dropped the event receiver.
         self.notices.send(notice).await.ok();
     }
 }

@@ -1,4 +1,4 @@
-//! Opens a connection to a server, plain or with TLS.
+//! Opens a plaintext or TLS connection to a server.
 
 use std::fs;
 use std::io;
@@ -18,27 +18,27 @@ use super::address::Address;
 use super::error::ClientError;
 use zk_wire::text_file::text_of;
 
-/// A connection of either kind.
+/// A plaintext or TLS byte stream.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// PEM files for TLS.
+/// Paths of the PEM files that configure TLS for the client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Certificates of the authorities that may have signed the server's.
+    /// CA certificates used to verify the server's certificate.
     pub ca: Option<PathBuf>,
-    /// This client's certificate and those between it and the authority.
+    /// The client's certificate, followed by any intermediate certificates.
     pub cert: Option<PathBuf>,
-    /// The key of that certificate.
+    /// Private key of the client's certificate.
     pub key: Option<PathBuf>,
 }
 
 impl TlsFiles {
-    /// Reads the files; `None` when none is named, and then the connection is plain.
+    /// Builds the TLS configuration from the PEM files. Returns `None` (plaintext) if no file is set.
     ///
     /// # Errors
-    /// A file that cannot be used, or an authority that is missing.
+    /// Fails if a file is unreadable or invalid, if `ca` is not set, or if only one of `cert` and `key` is set.
     pub fn load(&self) -> Result<Option<Tls>, ClientError> {
         if *self == Self::default() {
             return Ok(None);
@@ -93,11 +93,11 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ClientError
     Ok(certs)
 }
 
-/// Whom to trust and who we are.
+/// Client TLS configuration: the trusted CAs and an optional client certificate.
 #[derive(Clone)]
 pub struct Tls(TlsConnector);
 
-/// Opens a connection within `limit`, to the first address of the name that answers.
+/// Resolves `server` and connects to the first address that accepts, all within the timeout `limit`.
 pub(super) async fn dial(
     server: &Address,
     tls: Option<&Tls>,

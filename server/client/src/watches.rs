@@ -1,6 +1,5 @@
-//! The watches of a session, so that they can be set again on another server and removed by kind
-//! (`org.apache.zookeeper.ZKWatchManager`). Whoever set a watch is not kept: all events go to one
-//! place.
+//! Tracks a session's watches, to re-register them after a reconnect and to remove them by type
+//! (`org.apache.zookeeper.ZKWatchManager`). There are no per-watch callbacks: all events go to one stream.
 
 use std::collections::BTreeSet;
 
@@ -8,38 +7,38 @@ use zk_wire::Zxid;
 use zk_wire::client::request::PersistentWatches;
 use zk_wire::client::{CarriedWatches, ErrorCode, EventKind};
 
-/// What a successful request leaves behind.
+/// The kind of watch that a request registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WatchKind {
-    /// getData, and exists of a node that is there.
+    /// Set by getData, or by exists on an existing znode.
     Data,
-    /// exists of a node that is not there.
+    /// Set by exists on a missing znode.
     Exist,
-    /// getChildren.
+    /// Set by getChildren.
     Child,
-    /// addWatch.
+    /// Set by addWatch in persistent mode.
     Persistent,
-    /// addWatch with everything below.
+    /// Set by addWatch in persistent recursive mode.
     Recursive,
 }
 
-/// Which watches of a path to remove (`Watcher.WatcherType`).
+/// Selects which watches to remove from a path (`Watcher.WatcherType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Removal {
-    /// Those of getChildren.
+    /// Watches set by getChildren.
     Children,
-    /// Those of getData and exists.
+    /// Watches set by getData or exists.
     Data,
-    /// Those of addWatch.
+    /// Non-recursive watches set by addWatch.
     Persistent,
-    /// Those of addWatch with everything below.
+    /// Recursive watches set by addWatch.
     Recursive,
-    /// All.
+    /// Watches of every type.
     Any,
 }
 
 impl Removal {
-    /// The number on the wire.
+    /// Returns the `WatcherType` number used on the wire.
     #[must_use]
     pub fn to_wire(self) -> i32 {
         match self {
@@ -52,18 +51,18 @@ impl Removal {
     }
 }
 
-/// What came of a removal, as Apache names the events.
+/// The type of a removed watch, which selects one of Apache's `*WatchRemoved` events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Removed {
-    /// Of getData or exists.
+    /// A getData or exists watch (`DataWatchRemoved`).
     Data,
-    /// Of getChildren.
+    /// A getChildren watch (`ChildWatchRemoved`).
     Child,
-    /// Of addWatch, either mode.
+    /// An addWatch watch, recursive or not (`PersistentWatchRemoved`).
     Persistent,
 }
 
-/// All watches of a session; paths as the server knows them.
+/// The watched paths of a session, by watch kind. Paths include the chroot.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     data: BTreeSet<String>,
@@ -74,7 +73,7 @@ pub(super) struct Watches {
 }
 
 impl Watches {
-    /// Notes a watch that the server has set.
+    /// Records a watch that the server has registered.
     pub(super) fn add(&mut self, kind: WatchKind, path: &str) {
         let set = match kind {
             WatchKind::Data => &mut self.data,
@@ -86,7 +85,7 @@ impl Watches {
         set.insert(path.to_owned());
     }
 
-    /// Forgets what an event has used up.
+    /// Removes the one-shot watches that an event of this kind has triggered.
     pub(super) fn fired(&mut self, kind: EventKind, path: &str) {
         if matches!(
             kind,
@@ -100,7 +99,7 @@ impl Watches {
         }
     }
 
-    /// Whether there is anything to remove.
+    /// Whether `path` has a watch of the given type.
     pub(super) fn holds(&self, path: &str, what: Removal) -> bool {
         let data = || self.data.contains(path) || self.exist.contains(path);
         let child = || self.child.contains(path);
@@ -115,7 +114,7 @@ impl Watches {
         }
     }
 
-    /// Forgets watches of a path; gives what there was.
+    /// Removes the matching watches from `path` and returns the types that were present.
     pub(super) fn remove(&mut self, path: &str, what: Removal) -> BTreeSet<Removed> {
         let mut removed = BTreeSet::new();
         let any = what == Removal::Any;
@@ -143,7 +142,7 @@ impl Watches {
         removed
     }
 
-    /// What to bring along to another server; `None` when there is nothing.
+    /// Builds the setWatches2 body that re-registers all watches after a reconnect; `None` if there are no watches.
     pub(super) fn carried(&self, seen: Zxid) -> Option<CarriedWatches> {
         let list = |set: &BTreeSet<String>| set.iter().cloned().collect::<Vec<_>>();
         let sets = [
@@ -176,13 +175,13 @@ fn note(there: bool, what: Removed, removed: &mut BTreeSet<Removed>) {
     }
 }
 
-/// The kind of watch that a reply with this error leaves, for a request that asked for one.
+/// Returns the watch that the server registered, given the requested kind and the reply's error code.
 pub(super) fn left_by(asked: WatchKind, err: i32) -> Option<WatchKind> {
     match (asked, err) {
-        // The node is there: what is watched now is its data.
+        // exists on an existing znode sets a data watch.
         (WatchKind::Exist, 0) => Some(WatchKind::Data),
         (kind, 0) => Some(kind),
-        // Only exists asks so: it watches for the creation then.
+        // exists is the only request that sets a watch despite `NoNode`; the watch fires on creation.
         (WatchKind::Exist, code) if code == ErrorCode::NoNode.to_wire() => Some(WatchKind::Exist),
         _ => None,
     }

@@ -1,12 +1,12 @@
-//! Addresses that no name server is asked for: as they are written, and in `/etc/hosts`.
+//! Resolution without DNS: IP literals and `/etc/hosts`.
 //!
-//! hickory reads that file, too, but it does not know addresses with an interface, and asks a name server for
-//! the other family beside what it found.
+//! hickory can read `/etc/hosts` too, but it does not support scoped IPv6 addresses (`%eth0`), and it still queries DNS
+//! for the address family that the file does not list.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
-/// The index of a network interface, given as a number or a name.
+/// Returns the index of a network interface that is given by number or by name.
 fn interface(name: &str) -> io::Result<u32> {
     let index = name.parse().or_else(|_| interface_index(name));
     index.map_err(|e| io::Error::new(e.kind(), format!("network interface {name:?}: {e}")))
@@ -25,7 +25,8 @@ fn interface_index(_: &str) -> io::Result<u32> {
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
 
-/// An address as it is written, with `%eth0` behind one of IPv6 that counts on one interface only; `None`: a name.
+/// Parses an IP literal, including a scoped IPv6 address such as `fe80::1%eth0`. Returns `None` if `host` is not a
+/// literal.
 pub(super) fn literal(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
     let Some((address, scope)) = host.split_once('%') else {
         let ip = host.parse::<IpAddr>().ok()?;
@@ -35,7 +36,7 @@ pub(super) fn literal(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
     Some(interface(scope).map(|scope| SocketAddrV6::new(ip, port, 0, scope).into()))
 }
 
-/// All addresses that the text of `/etc/hosts` has for a name or another name of the same machine.
+/// Returns all addresses that the `/etc/hosts` content `text` lists for a host name or alias, IPv4 first.
 pub(super) fn listed(text: &str, name: &str, port: u16) -> Vec<SocketAddr> {
     let of_line = |line: &str| {
         let mut words = line.split('#').next()?.split_whitespace();
@@ -53,7 +54,7 @@ pub(super) fn listed(text: &str, name: &str, port: u16) -> Vec<SocketAddr> {
     found
 }
 
-/// All names that the text of `/etc/hosts` has for an address.
+/// Returns all host names and aliases that the `/etc/hosts` content `text` lists for `address`.
 pub(super) fn names(text: &str, address: IpAddr) -> Vec<String> {
     let of_line = |line: &str| {
         let mut words = line.split('#').next()?.split_whitespace();

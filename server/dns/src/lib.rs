@@ -1,9 +1,8 @@
-//! Names to addresses, anew on every attempt.
+//! Asynchronous host name resolution without caching.
 //!
-//! Pods get new addresses under the same name, so nothing is cached between attempts. The lookup is
-//! asynchronous, so that one name that does not resolve holds up nobody else. The C library's
-//! resolver is not used: a static binary cannot load it. Its files are: a name that `/etc/hosts` has needs no
-//! name server, others are looked for as `/etc/resolv.conf` says.
+//! Pods get new addresses under the same name, so every connection attempt resolves the name again. Lookups are
+//! asynchronous, so an unresolvable name does not block other tasks. The libc resolver is not used, because a static
+//! binary cannot load it, but its files are honored: `/etc/hosts` first, then DNS as configured in `/etc/resolv.conf`.
 
 mod hosts;
 mod servers;
@@ -15,35 +14,35 @@ use thiserror::Error;
 
 use zk_wire::text_file::text_of;
 
-/// Bound of one lookup, all name servers and search domains included.
+/// Overall timeout of one lookup, across all name servers and search domains.
 const LOOKUP_MAX: Duration = Duration::from_secs(5);
 
-/// Names and their addresses on this machine.
 const HOSTS: &str = "/etc/hosts";
 
-/// A name without an address.
+/// Failure to resolve a host name.
 #[derive(Debug, Error)]
 pub enum ResolveError {
-    /// `/etc/resolv.conf` cannot be used, or the name servers answered with an error.
+    /// The lookup failed, for example because the name does not exist or `/etc/resolv.conf` is unusable.
     #[error("cannot resolve {host:?}: {why}")]
     Failed {
-        /// What was looked up.
+        /// The host name that failed to resolve.
         host: String,
-        /// As the resolver says it.
+        /// The resolver's error message.
         why: String,
     },
-    /// No answer in time.
+    /// No name server responded before the lookup timeout.
     #[error("cannot resolve {host:?}: no answer within {} s", LOOKUP_MAX.as_secs())]
     TimedOut {
-        /// What was looked up.
+        /// The host name whose lookup timed out.
         host: String,
     },
 }
 
-/// The addresses of `host`, at least one; those of IPv4 first, where Java's servers listen and dial.
+/// Resolves `host` to at least one socket address. IPv4 addresses come first, because Java servers prefer IPv4 for
+/// listening and connecting.
 ///
 /// # Errors
-/// A name that does not resolve now.
+/// Fails if the name does not resolve or the lookup times out.
 pub async fn addresses(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
     let failed = |why: String| ResolveError::Failed {
         host: host.to_owned(),
@@ -69,8 +68,9 @@ pub async fn addresses(host: &str, port: u16) -> Result<Vec<SocketAddr>, Resolve
     Ok(found.iter().map(|ip| SocketAddr::new(*ip, port)).collect())
 }
 
-/// What `/etc/hosts`, else the name servers call an address; nothing where they do not say. Whoever owns an address
-/// decides what it is called, but not where that name leads.
+/// Looks up the host names of `address` in `/etc/hosts`, then in reverse DNS. Returns an empty list on failure.
+///
+/// The owner of an address controls its PTR records, so confirm a name with a forward lookup before trusting it.
 pub async fn names(address: IpAddr) -> Vec<String> {
     let listed = hosts::names(&hosts_file(), address);
     if !listed.is_empty() {
@@ -80,13 +80,13 @@ pub async fn names(address: IpAddr) -> Vec<String> {
     found.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// A machine may do without the file; what it cannot tell, a name server may.
+/// Reads `/etc/hosts`. A missing or unreadable file counts as empty, so that lookups fall through to DNS.
 fn hosts_file() -> String {
     let text = std::fs::read(HOSTS).map(|raw| text_of(&raw));
     text.unwrap_or_default()
 }
 
-/// The name that a certificate has for `host`: without the interface of `fe80::1%eth0`.
+/// Returns `host` as it appears in a TLS certificate, that is, without an IPv6 zone suffix such as `%eth0`.
 #[must_use]
 pub fn certified(host: &str) -> &str {
     host.split_once('%').map_or(host, |(address, _)| address)

@@ -1,8 +1,8 @@
-//! Asks name servers, as `/etc/resolv.conf` says.
+//! Queries the DNS servers that `/etc/resolv.conf` lists.
 //!
-//! hickory sends each question to two servers at once and takes the first answer. Where one of them knows the
-//! names of a network and the other those of the internet, it is luck whether a member is found. So each server is
-//! asked by itself here, in the order of the file, as the C library does.
+//! hickory sends each query to two servers at once and takes the first response. If only one of them knows the internal
+//! names, resolving an ensemble member becomes a race. This module therefore queries each server separately, in file
+//! order, as libc does.
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -17,10 +17,11 @@ use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{RData, Record, RecordType};
 use tokio::time::sleep;
 
-/// How long a server may be silent before the next one is asked as well.
+/// Time to wait for one name server before also querying the next.
 const TURN: Duration = Duration::from_secs(1);
 
-/// Longest wait for one answer: with it, what came for the other family still counts.
+/// Maximum timeout of one DNS query. Shorter than the overall lookup timeout, so that an A response is still used when
+/// the AAAA query times out, and vice versa.
 const ANSWER_MAX: Duration = Duration::from_secs(4);
 
 type Conf = (ResolverConfig, ResolverOpts);
@@ -29,9 +30,8 @@ type Conf = (ResolverConfig, ResolverOpts);
 fn conf() -> Result<Conf, String> {
     use std::sync::{Mutex, PoisonError};
 
-    /// Name servers, search domains and options.
     const FILE: &str = "/etc/resolv.conf";
-    /// The last content of the file, so that its errors are logged once.
+    /// The last content of `/etc/resolv.conf` and its parsed form, cached so that parse warnings are logged only once.
     static KNOWN: Mutex<Option<(Vec<u8>, Conf)>> = Mutex::new(None);
 
     let raw = std::fs::read(FILE).map_err(|e| format!("{FILE}: {e}"))?;
@@ -52,7 +52,7 @@ fn conf() -> Result<Conf, String> {
         .map_err(|e| format!("/etc/hosts does not have it, and the name servers are unknown: {e}"))
 }
 
-/// The addresses of `host`, those of IPv4 first.
+/// Resolves `host` through DNS. IPv4 addresses come first.
 pub(super) async fn ask(host: &str) -> Result<Vec<IpAddr>, String> {
     let (config, options) = conf()?;
     addresses(host, &config, options).await
@@ -70,7 +70,7 @@ async fn addresses(
     ask_each(question, config, options).await
 }
 
-/// The names of `address`.
+/// Looks up the PTR records of `address`.
 pub(super) async fn ask_names(address: IpAddr) -> Result<Vec<String>, String> {
     let (config, options) = conf()?;
     names(address, &config, options).await
@@ -94,7 +94,8 @@ async fn names(
     ask_each(question, config, options).await
 }
 
-/// Asks each server by itself; gives the first answer that has something in it.
+/// Runs `query` against each name server with staggered starts. The first definitive response wins, even a negative
+/// one.
 async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
     question: impl Fn(TokioResolver) -> F,
     config: &ResolverConfig,
@@ -125,7 +126,7 @@ async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
         match answer {
             Ok(found) if found.is_empty() => return Err("the name has no IP address".into()),
             Ok(found) => return Ok(found),
-            // That there is no such name is an answer, too.
+            // "No such name" is a definitive response, so do not wait for the other servers.
             Err(e) if e.is_no_records_found() => return Err(e.to_string()),
             Err(e) => why = e.to_string(),
         }
@@ -147,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    /// A name server that knows one name; `None`: it is silent.
+    /// Starts a fake DNS server with one name and its address. With `None`, the server never responds.
     async fn server(known: Option<(&'static str, Ipv4Addr)>) -> NameServerConfig {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let at = socket.local_addr().unwrap();

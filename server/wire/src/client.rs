@@ -1,4 +1,4 @@
-//! The client port: session handshake, requests, replies, events.
+//! Messages of the client protocol: session handshake, requests, replies and watch events.
 
 pub mod connect;
 pub mod error_code;

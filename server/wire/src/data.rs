@@ -1,24 +1,24 @@
-//! Records shared by requests, the tree and the files: `Stat`, `StatPersisted`, `ACL`, `Id`.
+//! Records shared by the client protocol, the data tree and the data files: `Stat`, `StatPersisted`, `ACL` and `Id`.
 
 use crate::error::DecodeError;
 use crate::jute::{Reader, Writer};
 
 /// Permission bits of an ACL entry (`ZooDefs.Perms`).
 pub mod perms {
-    /// Read data and list children.
+    /// Permission to read a znode's data and list its children.
     pub const READ: i32 = 1;
-    /// Set data.
+    /// Permission to set a znode's data.
     pub const WRITE: i32 = 2;
-    /// Create children.
+    /// Permission to create children.
     pub const CREATE: i32 = 4;
-    /// Delete children.
+    /// Permission to delete children.
     pub const DELETE: i32 = 8;
-    /// Set the ACL.
+    /// Permission to set a znode's ACL.
     pub const ADMIN: i32 = 16;
-    /// All of the above.
+    /// All five permissions.
     pub const ALL: i32 = 31;
 
-    /// The letters that people write and read, in the order in which they are shown.
+    /// The letter of each permission in an ACL string, in display order (`cdrwa`).
     pub const LETTERS: [(char, i32); 5] = [
         ('c', CREATE),
         ('d', DELETE),
@@ -27,7 +27,7 @@ pub mod perms {
         ('a', ADMIN),
     ];
 
-    /// The letters of permission bits.
+    /// Formats permission bits as letters, such as `cdrwa`.
     #[must_use]
     pub fn letters(bits: i32) -> String {
         let given = LETTERS.iter().filter(|(_, bit)| bits & bit != 0);
@@ -35,17 +35,17 @@ pub mod perms {
     }
 }
 
-/// An identity: a scheme and a name within it. Null strings are legal on the wire and kept.
+/// An identity in an ACL or of a client: a scheme and a name. Null strings are legal on the wire and are preserved.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// `world`, `auth`, `digest`, `ip`, `x509`, `sasl`, `super`.
+    /// Authentication scheme: `world`, `auth`, `digest`, `ip`, `x509`, `sasl` or `super`.
     pub scheme: Option<String>,
-    /// The name; its syntax depends on the scheme.
+    /// The identity's name, in the syntax of its scheme.
     pub id: Option<String>,
 }
 
 impl Id {
-    /// An identity of two non-null strings.
+    /// Creates an identity with a non-null scheme and name.
     #[must_use]
     pub fn new(scheme: &str, id: &str) -> Self {
         Self {
@@ -54,10 +54,10 @@ impl Id {
         }
     }
 
-    /// Reads the record.
+    /// Decodes an `Id` record.
     ///
     /// # Errors
-    /// As the reader's.
+    /// Fails if the input is truncated or a string length is invalid.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             scheme: r.string()?,
@@ -65,24 +65,24 @@ impl Id {
         })
     }
 
-    /// Writes the record.
+    /// Appends the encoded `Id` record to `w`.
     pub fn encode(&self, w: &mut Writer) {
         w.string_or_null(self.scheme.as_deref());
         w.string_or_null(self.id.as_deref());
     }
 }
 
-/// One ACL entry: who, and what they may do.
+/// One ACL entry, which grants permissions to an identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl {
-    /// Bits of [`perms`]; other bits are stored as given and mean nothing.
+    /// Bit mask of [`perms`]. Unknown bits are preserved but have no effect.
     pub perms: i32,
-    /// To whom.
+    /// The identity that is granted the permissions.
     pub id: Id,
 }
 
 impl Acl {
-    /// `world:anyone` with the given bits.
+    /// Creates an entry that grants `perms` to `world:anyone`.
     #[must_use]
     pub fn world(perms: i32) -> Self {
         Self {
@@ -91,10 +91,10 @@ impl Acl {
         }
     }
 
-    /// Reads the record.
+    /// Decodes one ACL entry.
     ///
     /// # Errors
-    /// As the reader's.
+    /// Fails if the input is truncated or a string length is invalid.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             perms: r.i32()?,
@@ -102,13 +102,13 @@ impl Acl {
         })
     }
 
-    /// Writes the record.
+    /// Appends the encoded ACL entry to `w`.
     pub fn encode(&self, w: &mut Writer) {
         w.i32(self.perms);
         self.id.encode(w);
     }
 
-    /// Writes a vector of ACL entries.
+    /// Appends `acls` to `w` as a jute vector.
     pub fn encode_all(acls: &[Self], w: &mut Writer) {
         w.count(acls.len());
         for acl in acls {
@@ -117,38 +117,38 @@ impl Acl {
     }
 }
 
-/// What clients see of a node besides its data (68 bytes).
+/// Znode metadata as clients see it; 68 bytes on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stat {
-    /// zxid of the creation.
+    /// Zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// zxid of the last data change.
+    /// Zxid of the last change to the znode's data.
     pub mzxid: i64,
-    /// Time of the creation, ms since the epoch, leader's clock.
+    /// Creation time in Unix ms, from the leader's clock.
     pub ctime: i64,
-    /// Time of the last data change, ms.
+    /// Time of the last data change in Unix ms, from the leader's clock.
     pub mtime: i64,
-    /// Number of data changes.
+    /// Number of changes to the znode's data.
     pub version: i32,
-    /// Number of creations and deletions of children.
+    /// Number of child creations plus child deletions.
     pub cversion: i32,
-    /// Number of ACL changes.
+    /// Number of changes to the znode's ACL.
     pub aversion: i32,
-    /// Session of an ephemeral, else 0.
+    /// Id of the owning session if the znode is ephemeral, otherwise 0.
     pub ephemeral_owner: i64,
-    /// Length of the data, bytes.
+    /// Length of the znode's data in bytes.
     pub data_length: i32,
-    /// Number of direct children.
+    /// Number of direct children of the znode.
     pub num_children: i32,
-    /// zxid of the last change of the children.
+    /// Zxid of the last child creation or deletion.
     pub pzxid: i64,
 }
 
 impl Stat {
-    /// Reads the record.
+    /// Decodes a `Stat` record.
     ///
     /// # Errors
-    /// As the reader's.
+    /// Fails if fewer than 68 bytes remain.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             czxid: r.i64()?,
@@ -165,7 +165,7 @@ impl Stat {
         })
     }
 
-    /// Writes the record.
+    /// Appends the encoded `Stat` record to `w`.
     pub fn encode(&self, w: &mut Writer) {
         w.i64(self.czxid);
         w.i64(self.mzxid);
@@ -181,37 +181,38 @@ impl Stat {
     }
 }
 
-/// What the tree and the files keep of a node (60 bytes); the rest of [`Stat`] follows from it.
+/// Znode metadata as stored in the data tree and in snapshots; 60 bytes encoded. The client-visible [`Stat`] is derived
+/// from this record and the znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct StatPersisted {
-    /// As in [`Stat`].
+    /// Zxid of the transaction that created the znode.
     pub czxid: i64,
-    /// As in [`Stat`].
+    /// Zxid of the last change to the znode's data.
     pub mzxid: i64,
-    /// As in [`Stat`].
+    /// Creation time in Unix ms.
     pub ctime: i64,
-    /// As in [`Stat`].
+    /// Time of the last data change in Unix ms.
     pub mtime: i64,
-    /// As in [`Stat`].
+    /// Number of changes to the znode's data.
     pub version: i32,
-    /// Creations of children only; sequence numbers come from here.
+    /// Number of child creations, excluding deletions. Sequential znodes take their number from this counter.
     pub cversion: i32,
-    /// As in [`Stat`].
+    /// Number of changes to the znode's ACL.
     pub aversion: i32,
-    /// Session, or the marks of container and TTL nodes.
+    /// Id of the owning session, or the special value that marks a container or TTL znode; otherwise 0.
     pub ephemeral_owner: i64,
-    /// As in [`Stat`].
+    /// Zxid of the last child creation or deletion.
     pub pzxid: i64,
 }
 
 impl StatPersisted {
-    /// Length of the record, bytes.
+    /// Encoded length of a `StatPersisted` in bytes.
     pub const LEN: usize = 60;
 
-    /// Reads the record.
+    /// Decodes a `StatPersisted` record.
     ///
     /// # Errors
-    /// As the reader's.
+    /// Fails if fewer than 60 bytes remain.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             czxid: r.i64()?,
@@ -226,7 +227,7 @@ impl StatPersisted {
         })
     }
 
-    /// Writes the record.
+    /// Appends the encoded `StatPersisted` record to `w`.
     pub fn encode(&self, w: &mut Writer) {
         w.i64(self.czxid);
         w.i64(self.mzxid);

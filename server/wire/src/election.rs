@@ -1,5 +1,5 @@
-//! Notifications and the connect header of the election port (`QuorumCnxManager`,
-//! `FastLeaderElection`).
+//! Messages of the election port: the connection header (`QuorumCnxManager`) and vote notifications
+//! (`FastLeaderElection`).
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -7,26 +7,26 @@ use crate::error::DecodeError;
 use crate::ids::{Epoch, Round, Sid, Zxid};
 use crate::jute::{Reader, Writer};
 
-/// Largest message on an election connection, bytes (`PACKETMAXSIZE`).
+/// Maximum length in bytes of a message on an election connection (Apache's `PACKETMAXSIZE`).
 pub const MESSAGE_LEN_MAX: usize = 512 * 1024;
 
-/// Largest address list in the initial message, bytes.
+/// Maximum length in bytes of the address list in an [`InitialMessage`].
 pub const ADDRESS_LEN_MAX: usize = 2048;
 
 const VERSION_1: i64 = -65536;
 const VERSION_2: i64 = -65535;
 const NOTIFICATION_VERSION: i32 = 2;
 
-/// Server state as election messages carry it.
+/// The sender's state in an election notification (`QuorumPeer.ServerState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServerState {
-    /// Without a leader.
+    /// The server has no leader and takes part in the election.
     Looking,
-    /// Voter with a leader.
+    /// The server is a voter that follows a leader.
     Following,
-    /// The leader.
+    /// The server is the leader.
     Leading,
-    /// Non-voter with a leader.
+    /// The server replicates from a leader without voting.
     Observing,
 }
 
@@ -52,32 +52,32 @@ impl ServerState {
     }
 }
 
-/// A vote: who should lead, and the history that makes it so.
+/// A vote as sent in a notification: the candidate, and the epoch and zxid by which candidates are ranked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WireVote {
-    /// Proposed leader; `None`: a server that may not vote proposes nobody.
+    /// The proposed leader; `None` if the sender may not vote and proposes no candidate.
     pub leader: Option<Sid>,
-    /// Its last zxid; `None` when its database may be incomplete or there is no leader.
+    /// The candidate's last zxid; `None` if its database may be incomplete or there is no candidate.
     pub zxid: Option<Zxid>,
-    /// Its current epoch; `None` as above.
+    /// The candidate's `currentEpoch`; `None` if it is unknown or there is no candidate.
     pub epoch: Option<Epoch>,
 }
 
-/// One message of the election.
+/// An election message with the sender's state and current vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notification {
-    /// Sender's state.
+    /// The sender's server state.
     pub state: ServerState,
-    /// Its vote.
+    /// The sender's current vote.
     pub vote: WireVote,
-    /// Its round, or the round of the election that chose its leader.
+    /// The sender's election round, or the round in which its current leader was elected.
     pub round: Round,
-    /// Text of its committed config; `None` from servers older than 3.5.
+    /// The sender's committed config as text; `None` from servers older than ZooKeeper 3.5.
     pub config: Option<String>,
 }
 
 impl Notification {
-    /// Writes the message body, without the frame length.
+    /// Encodes the notification, without the frame's length prefix.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let config = self.config.as_deref().unwrap_or_default();
@@ -92,7 +92,7 @@ impl Notification {
         w.i64(self.round.0);
         w.i64(match (self.vote.leader, self.vote.epoch) {
             (_, Some(epoch)) => i64::from(epoch.0),
-            // A leader that was designated has no epoch yet.
+            // A candidate that was chosen by leadership transfer has no epoch yet.
             (Some(_), None) => -1,
             (None, None) => i64::MIN,
         });
@@ -101,10 +101,10 @@ impl Notification {
         w.into_bytes()
     }
 
-    /// Reads a message body of any version.
+    /// Decodes a notification in any version of the format.
     ///
     /// # Errors
-    /// Bytes to be ignored: too short, cut, or with an unknown state.
+    /// Fails if the message is truncated or has an unknown server state. The caller should ignore such a message.
     pub fn decode(body: Bytes) -> Result<Self, DecodeError> {
         let total = body.len();
         let mut r = Reader::unlimited(body);
@@ -140,18 +140,20 @@ impl Notification {
     }
 }
 
-/// The first bytes from the server that dials.
+/// The header that the connecting server sends first on an election connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitialMessage {
-    /// Who dials.
+    /// Id of the connecting server.
     pub sid: Sid,
-    /// Where it can be dialed back, `host:port`; empty from very old servers.
+    /// Election addresses (`host:port`) for connecting back to the sender; empty from very old servers.
     pub addresses: Vec<String>,
 }
 
 impl InitialMessage {
-    /// Writes version 1, which every server since 3.5 understands, or version 2 for several addresses, of
-    /// which those are left out that are too many for the others to read. Send it in one write.
+    /// Encodes the header, which the caller must send in a single write.
+    ///
+    /// Uses version 1, which ZooKeeper 3.5 and later understand, for one address and version 2 for several. Addresses
+    /// that would exceed [`ADDRESS_LEN_MAX`] are omitted.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut text = String::new();
@@ -169,10 +171,10 @@ impl InitialMessage {
         w.into_bytes()
     }
 
-    /// Takes the message off the front of `buf`; `None` when more bytes are needed.
+    /// Decodes and removes the header from the front of `buf`. Returns `None` if more bytes are needed.
     ///
     /// # Errors
-    /// Another version, or a bad length or address: close.
+    /// Fails if the version is unknown, or a length or address is invalid. The caller must close the connection.
     pub fn take(buf: &mut BytesMut) -> Result<Option<Self>, DecodeError> {
         let long_at = |at: usize| -> Option<i64> {
             buf.get(at..)?
@@ -309,7 +311,7 @@ mod tests {
             sid: Sid(2),
             addresses: vec!["a:1".into(), "[::1]:2".into()],
         };
-        // As Apache with multiAddress.enabled writes it.
+        // The bytes that Apache sends with `multiAddress.enabled`.
         let mut expected = vec![0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 1];
         expected.extend_from_slice(&[0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 11]);
         expected.extend_from_slice(b"a:1|[::1]:2");

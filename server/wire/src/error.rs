@@ -1,28 +1,28 @@
-//! Why bytes could not be read as the record that they should be.
+//! The error type of all decoders in this crate.
 
 use thiserror::Error;
 
-/// A byte sequence that is not the record it claims to be.
+/// Failure to decode a record from bytes or text.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// The input ended inside a field.
     #[error("input ends inside a field")]
     UnexpectedEnd,
-    /// A length or count that is negative (other than -1 for null) or above the limit.
+    /// A length or count is negative (other than -1 for null) or exceeds its limit.
     #[error("unreasonable length {0}")]
     UnreasonableLength(i64),
-    /// A field that must not be null is null.
+    /// The named field is null but must have a value.
     #[error("{0} is null")]
     Null(&'static str),
-    /// A type number that no record has.
+    /// A type number or enum value is unknown.
     #[error("unknown {what} type {number}")]
     UnknownType {
-        /// Which table the number was looked up in.
+        /// The kind of item whose type is unknown, such as `"event"` or `"transaction"`.
         what: &'static str,
-        /// The number on the wire.
+        /// The unknown number as read from the wire.
         number: i64,
     },
-    /// A value outside of its domain; the text says which and why.
+    /// A value is invalid; the message names the value and the reason.
     #[error("{0}")]
     Invalid(String),
 }

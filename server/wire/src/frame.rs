@@ -1,18 +1,18 @@
-//! Length-prefixed frames with a maximum: client requests and replies, election messages.
+//! Length-prefixed framing with a size limit, used by the client protocol and the election port.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::error::DecodeError;
 
-/// `jute.maxbuffer` when nobody sets it: 1 MiB less one byte.
+/// Default of `jute.maxbuffer`: 1 MiB minus one byte.
 pub const JUTE_MAXBUFFER_DEFAULT: usize = 0xf_ffff;
 
-/// Takes one whole frame off the front of `buf`; `None` when more bytes are needed.
+/// Removes one complete frame from the front of `buf` and returns its payload; `None` if more bytes are needed.
 ///
-/// The length is judged as soon as its four bytes are there, so a hostile length reserves nothing.
+/// The length prefix is validated as soon as it arrives, so a malicious length causes no allocation.
 ///
 /// # Errors
-/// A length below `min` or above `max`: the connection cannot go on.
+/// Fails if the length is outside `min..=max`. The caller must close the connection.
 pub fn take_frame(
     buf: &mut BytesMut,
     min: usize,
@@ -25,10 +25,10 @@ pub fn take_frame(
     Ok(Some(buf.split_to(len).freeze()))
 }
 
-/// The length of the frame at the front of `buf`, without its four bytes; `None` when more bytes are needed.
+/// Returns the payload length of the frame at the front of `buf`; `None` if the frame is still incomplete.
 ///
 /// # Errors
-/// As [`take_frame`].
+/// Fails if the length prefix is outside `min..=max`.
 pub fn whole_frame_len(buf: &[u8], min: usize, max: usize) -> Result<Option<usize>, DecodeError> {
     let Some(head) = buf.first_chunk::<4>() else {
         return Ok(None);

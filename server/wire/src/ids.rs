@@ -1,54 +1,54 @@
-//! The identifiers of the protocol as types of their own.
+//! Newtypes for the protocol's identifiers: zxid, epoch, server id, session id, xid and election round.
 
 use std::fmt;
 
-/// ZooKeeper transaction id: the epoch in the high 32 bits, a counter within it in the low 32.
+/// ZooKeeper transaction id: the epoch in the high 32 bits and a per-epoch counter in the low 32 bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zxid(u64);
 
 impl Zxid {
-    /// Before any transaction.
+    /// The zxid of an empty history, lower than that of any transaction.
     pub const ZERO: Self = Self(0);
-    /// The last counter value that a leader may use; reaching it costs a new epoch.
+    /// The highest counter that a leader may assign. Further transactions need a new epoch.
     pub const COUNTER_MAX: u32 = 0xffff_fffe;
 
-    /// Combines an epoch and a counter.
+    /// Builds a zxid from an epoch and a counter.
     #[must_use]
     pub const fn new(epoch: Epoch, counter: u32) -> Self {
         Self(((epoch.0 as u64) << 32) | counter as u64)
     }
 
-    /// Reads the wire form, a signed 64-bit integer, bit for bit.
+    /// Reinterprets the signed 64-bit wire value as a zxid.
     #[must_use]
     pub const fn from_wire(raw: i64) -> Self {
         Self(raw.cast_unsigned())
     }
 
-    /// The wire form.
+    /// Returns the zxid as the signed 64-bit value used on the wire.
     #[must_use]
     pub const fn to_wire(self) -> i64 {
         self.0.cast_signed()
     }
 
-    /// Wraps an unsigned value, as file names carry it.
+    /// Builds a zxid from the unsigned value used in log and snapshot file names.
     #[must_use]
     pub const fn from_u64(raw: u64) -> Self {
         Self(raw)
     }
 
-    /// The unsigned value, as file names carry it.
+    /// Returns the zxid as the unsigned value used in log and snapshot file names.
     #[must_use]
     pub const fn as_u64(self) -> u64 {
         self.0
     }
 
-    /// The epoch part.
+    /// Returns the epoch (the high 32 bits).
     #[must_use]
     pub const fn epoch(self) -> Epoch {
         Epoch((self.0 >> 32) as u32)
     }
 
-    /// The counter part.
+    /// Returns the counter (the low 32 bits).
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
@@ -58,7 +58,7 @@ impl Zxid {
         self.0 as u32
     }
 
-    /// The next zxid of the same epoch; `None` when the counter is used up.
+    /// Returns the next zxid in the same epoch; `None` if the counter is exhausted.
     #[must_use]
     pub const fn next(self) -> Option<Self> {
         if self.counter() >= Self::COUNTER_MAX {
@@ -81,16 +81,17 @@ impl fmt::Debug for Zxid {
     }
 }
 
-/// The number of a leadership: each leader that is established has its own.
+/// A Zab epoch: the number of a leader's term. Every established leader has a distinct epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// So many epochs are left out where a person has a history go on without a quorum. Servers that were left behind
-    /// may have been given some of them, and no epoch may be given out twice.
+    /// Number of epochs skipped by a restore or by a forced recovery from quorum loss. The abandoned servers may
+    /// already have used some of the skipped epochs, and no epoch may be used twice.
     pub const LEAP: u32 = 1 << 16;
 
-    /// Whether a history was continued in this way between the epoch `before` and this one.
+    /// Whether this epoch is at least [`Epoch::RECOVERY_GAP`] above `before`, which indicates a restore or a forced
+    /// recovery in between.
     #[must_use]
     pub const fn leaps_from(self, before: Self) -> bool {
         self.0.saturating_sub(before.0) >= Self::LEAP
@@ -103,18 +104,19 @@ impl fmt::Display for Epoch {
     }
 }
 
-/// Server id, the number in `myid`. Signed on the wire.
+/// A server id, as stored in `myid`. Signed on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Sid(pub i64);
 
 impl Sid {
-    /// The part of the id that sessions of this server have in theirs.
+    /// Returns the low byte of the server id, which becomes the high byte of the session ids that the server creates.
     #[must_use]
     pub const fn in_sessions(self) -> i64 {
         self.0 & 0xff
     }
 
-    /// Whether a server can have this id. `Membership::check_ids` has the rules for a list of members.
+    /// Whether this is a valid (non-negative) server id. `Membership::check_ids` has further rules for a whole
+    /// ensemble.
     #[must_use]
     pub const fn is_usable(self) -> bool {
         self.0 >= 0
@@ -132,7 +134,7 @@ impl fmt::Display for Sid {
 pub struct SessionId(pub i64);
 
 impl SessionId {
-    /// No session: the owner of transactions that the ensemble itself makes.
+    /// The null session id, used for transactions that the ensemble itself initiates.
     pub const NONE: Self = Self(0);
 }
 
@@ -148,7 +150,7 @@ impl fmt::Debug for SessionId {
     }
 }
 
-/// A client's own number of a request; opaque to the server.
+/// A client-assigned request id, opaque to the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Xid(pub i32);
 
@@ -158,7 +160,7 @@ impl fmt::Display for Xid {
     }
 }
 
-/// Election round (`electionEpoch`, the logical clock); not related to [`Epoch`], never persisted.
+/// An election round (Apache's `electionEpoch` or logical clock). Unrelated to [`Epoch`] and never persisted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Round(pub i64);
 

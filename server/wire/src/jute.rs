@@ -1,4 +1,4 @@
-//! Jute, the encoding of every ZooKeeper record: big-endian fields in order, no tags, no padding.
+//! Jute, the serialization format of all ZooKeeper records: big-endian fields in order, without tags or padding.
 
 mod reader;
 mod writer;

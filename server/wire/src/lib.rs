@@ -1,11 +1,10 @@
-//! Bytes of the ZooKeeper protocols and files as types; this crate knows layouts and no behaviour.
+//! Types and codecs for ZooKeeper's wire protocols and file formats.
 //!
-//! Each file names the Apache class or record whose layout it must match. Nothing here is derived:
-//! a layout is written by hand, once. Sources: the record definitions of Apache ZooKeeper 3.9
-//! (`zookeeper.jute`) and captures of live servers.
+//! Each module names the Apache class or record whose layout it must match. The codecs are written by hand, based on
+//! the record definitions of Apache ZooKeeper 3.9 (`zookeeper.jute`) and on traffic captured from live servers.
 //!
-//! What is left out: sockets, limits that are policy (frame size, counts) are parameters of the
-//! decoders, and no type here decides what a request means.
+//! This crate does no I/O and does not interpret requests. Limits that are policy, such as the maximum frame size, are
+//! parameters of the decoders.
 
 pub mod client;
 pub mod data;
@@ -22,7 +21,7 @@ pub mod snapshot;
 pub mod text_file;
 pub mod txn;
 
-/// The release of Apache ZooKeeper that everything is compared with.
+/// The Apache ZooKeeper release that Quorate's compatibility is tested against.
 pub const APACHE_VERSION: &str = "3.9.7";
 
 pub use data::{Acl, Id, Stat, StatPersisted};

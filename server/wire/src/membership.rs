@@ -1,8 +1,7 @@
-//! The config text: `server.N=` lines and `version=`, as zoo.cfg, the config node, NEWLEADER and
-//! notifications carry it (`QuorumPeer.QuorumServer`, `QuorumMaj`).
+//! The ensemble membership and its text form (`server.N=` lines and `version=`), as used in zoo.cfg,
+//! `/zookeeper/config`, NEWLEADER and election notifications (`QuorumPeer.QuorumServer`, `QuorumMaj`).
 //!
-//! With groups, a quorum is more than half of the weight in more than half of the groups
-//! (`QuorumHierarchical`).
+//! With groups, a quorum needs more than half of the weight in more than half of the groups (`QuorumHierarchical`).
 
 mod server;
 
@@ -14,24 +13,24 @@ use crate::ids::Sid;
 
 pub use server::{ADDRESSES_MAX, HostPort, PeerAddress, Role, ServerSpec};
 
-/// A whole config: the members and the version.
+/// An ensemble config: the members, their optional groups and weights, and the config version.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Membership {
-    /// zxid of the reconfiguration that made it, or of the first epoch; 0 from a static file.
+    /// Zxid of the reconfiguration that created this config, or of the start of the first epoch; 0 for a static config.
     pub version: i64,
-    /// The members by id.
+    /// All voters and observers, by server id.
     pub servers: BTreeMap<Sid, ServerSpec>,
-    /// Groups of voters by their number; empty: every voter counts the same.
+    /// The groups of a hierarchical quorum, by group id. If empty, a quorum is a simple majority of the voters.
     pub groups: BTreeMap<i64, BTreeSet<Sid>>,
-    /// Weights that are not 1; looked at with groups only.
+    /// Voting weights by server id, used only with groups. The default weight is 1.
     pub weights: BTreeMap<Sid, i64>,
 }
 
 impl Membership {
-    /// Reads the text form.
+    /// Parses the text form of a config.
     ///
     /// # Errors
-    /// The first line that is wrong, by its content.
+    /// Fails on the first invalid line, which the error quotes, or if the groups are inconsistent.
     pub fn parse(text: &str) -> Result<Self, DecodeError> {
         let mut out = Self::default();
         for line in text.lines().map(str::trim).filter(|l| !l.is_empty()) {
@@ -69,10 +68,10 @@ impl Membership {
         Ok(out)
     }
 
-    /// Takes a `group.N` or `weight.N` line; false for any other.
+    /// Parses a `group.N` or `weight.N` property into this config. Returns false for any other key.
     ///
     /// # Errors
-    /// Numbers that are none.
+    /// Fails if an id or a weight is not a number.
     pub fn hierarchy_line(&mut self, key: &str, value: &str) -> Result<bool, DecodeError> {
         let number = |text: &str| {
             let number = text.trim().parse::<i64>();
@@ -91,10 +90,10 @@ impl Membership {
         Ok(false)
     }
 
-    /// Checks that the groups, if there are any, have each voter once.
+    /// Checks that every voter belongs to exactly one group, if groups are configured.
     ///
     /// # Errors
-    /// A voter without a group or with two; weights without groups.
+    /// Fails if a voter is in no group or in several, or if there are weights without groups.
     pub fn check_groups(&self) -> Result<(), DecodeError> {
         let bad = |why: String| Err(DecodeError::Invalid(why));
         if self.groups.is_empty() {
@@ -114,11 +113,13 @@ impl Membership {
         Ok(())
     }
 
-    /// Checks that no two servers give the same ids to sessions, which have the lowest byte of the server's id
-    /// in them: a client would be taken for another. Apache lets them.
+    /// Checks that the server ids are non-negative and differ in their low byte.
+    ///
+    /// Session ids embed that byte, so two servers that share it could give different clients the same session id.
+    /// Apache does not check this.
     ///
     /// # Errors
-    /// The server that needs another id.
+    /// Fails with a message that names the server whose id must change.
     pub fn check_ids(&self) -> Result<(), DecodeError> {
         let bad = |sid: &Sid, why: String| {
             let remedy = "give it an id from 1 to 255, in its server line and its myid";
@@ -139,7 +140,7 @@ impl Membership {
         Ok(())
     }
 
-    /// A server with several addresses, if there is one (`multiAddress.enabled`).
+    /// Returns the id of the first server that has several addresses (`multiAddress.enabled`), if any.
     #[must_use]
     pub fn with_several_addresses(&self) -> Option<Sid> {
         let mut servers = self.servers.iter();
@@ -147,13 +148,13 @@ impl Membership {
         Some(*sid)
     }
 
-    /// Weight of a voter.
+    /// Returns a voter's weight in a hierarchical quorum; 1 by default.
     #[must_use]
     pub fn weight(&self, sid: Sid) -> i64 {
         self.weights.get(&sid).copied().unwrap_or(1)
     }
 
-    /// The lines of the text form, without the version.
+    /// Returns the `server.N`, `group.N` and `weight.N` lines of the text form.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let servers = self.servers.iter();
@@ -171,7 +172,7 @@ impl Membership {
         lines
     }
 
-    /// The text form: one line per member, then the version without a line end.
+    /// Formats the config as text. The last line is `version=`, without a trailing newline.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = self.lines().join("\n");
@@ -182,7 +183,7 @@ impl Membership {
         text
     }
 
-    /// Whether the members, their addresses, roles and weights are the same, whatever the version.
+    /// Whether both configs have the same members, addresses, roles, groups and weights, ignoring the version.
     #[must_use]
     pub fn same_members(&self, other: &Self) -> bool {
         self.servers == other.servers
@@ -194,7 +195,7 @@ impl Membership {
                 .all(|sid| self.weight(*sid) == other.weight(*sid))
     }
 
-    /// Whether this many votes are a quorum.
+    /// Whether the servers in `sids` form a quorum. Duplicates and non-voters are ignored.
     pub fn is_quorum(&self, sids: impl IntoIterator<Item = Sid>) -> bool {
         let votes = |sid: &Sid| {
             let spec = self.servers.get(sid);
@@ -222,7 +223,7 @@ impl Membership {
         groups > 0 && reached > groups / 2
     }
 
-    /// Ids of the voters.
+    /// Returns the ids of the voters in ascending order.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         self.servers
             .iter()

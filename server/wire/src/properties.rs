@@ -1,35 +1,35 @@
-//! The syntax of `zoo.cfg`: Java's `.properties`, with the line numbers kept.
+//! Parser for the Java `.properties` syntax of `zoo.cfg` that preserves line numbers.
 //!
-//! The syntax is the one that the documentation of `java.util.Properties` gives. White space around keys and
-//! values does not count, as observed on Apache ZooKeeper 3.9.
+//! Follows the documentation of `java.util.Properties`. Whitespace around keys and values is ignored, as observed in
+//! Apache ZooKeeper 3.9.
 
-/// One `key=value`.
+/// One `key=value` entry of a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
-    /// Unescaped and trimmed.
+    /// The key, unescaped and trimmed.
     pub key: String,
-    /// Unescaped and trimmed.
+    /// The value, unescaped and trimmed.
     pub value: String,
-    /// Where it begins, counted from 1.
+    /// Number of the line on which the entry starts, counted from 1.
     pub line: usize,
 }
 
-/// What stands for an escape that is none: the replacement character.
+/// U+FFFD, which replaces an invalid `\uXXXX` escape.
 const NO_CHARACTER: u16 = 0xfffd;
 
-/// What is around a key or value and not seen. `String.trim` of Java cuts off control characters too, as the one
-/// that ends files of DOS; spaces of no width come with what is copied from web pages.
+/// Whether `c` is trimmed from keys and values. Includes control characters such as the DOS end-of-file marker, which
+/// Java's `String.trim` also removes, and zero-width spaces pasted from web pages.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || c.is_control() || matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}')
 }
 
-/// Reads all properties in their order, duplicates included: the last one wins.
+/// Parses all properties in file order. Duplicate keys are kept; callers should let the last one win.
 #[must_use]
 pub fn parse(text: &str) -> Vec<Property> {
     spans(text).into_iter().map(|(p, _)| p).collect()
 }
 
-/// The same, each with the line in which it ends.
+/// Parses all properties in file order, each with the number of the line on which it ends.
 #[must_use]
 pub fn spans(text: &str) -> Vec<(Property, usize)> {
     logical_lines(text)
@@ -46,7 +46,7 @@ pub fn spans(text: &str) -> Vec<(Property, usize)> {
         .collect()
 }
 
-/// Joins continued lines, each with its first and last number; leaves comments and blank lines out.
+/// Joins continuation lines and drops comments and blank lines. Returns (first line number, content, last line number).
 fn logical_lines(text: &str) -> Vec<(usize, String, usize)> {
     let mut out = Vec::new();
     let mut open: Option<(usize, String)> = None;
@@ -56,7 +56,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String, usize)> {
             continue;
         }
         let (line, mut content) = open.take().unwrap_or((at + 1, String::new()));
-        // An odd number of backslashes at the end continues; an even number is escaped ones.
+        // An odd number of trailing backslashes continues the line; an even number are escaped backslashes.
         let backslashes = part.len() - part.trim_end_matches('\\').len();
         if backslashes % 2 == 1 {
             content.push_str(part.strip_suffix('\\').unwrap_or(part));
@@ -71,7 +71,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String, usize)> {
     out
 }
 
-/// Splits at the first `=`, `:` or white space that is not escaped.
+/// Splits a line into key and value at the first unescaped `=`, `:` or whitespace.
 fn split(content: &str) -> (&str, &str) {
     let mut escaped = false;
     for (at, c) in content.char_indices() {
@@ -90,7 +90,7 @@ fn split(content: &str) -> (&str, &str) {
 }
 
 fn unescape(raw: &str) -> String {
-    // In UTF-16, as Java counts: a character beyond the first 65,536 is written as two escapes.
+    // Collect UTF-16 code units, because Java escapes a character above U+FFFF as a surrogate pair.
     let mut units: Vec<u16> = Vec::with_capacity(raw.len());
     let mut chars = raw.trim_matches(is_blank).chars();
     while let Some(c) = chars.next() {

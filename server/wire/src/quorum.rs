@@ -1,7 +1,7 @@
-//! Leader <-> learner packets (`QuorumPacket`) as an enum.
+//! Packets between the leader and its learners (`QuorumPacket`).
 //!
-//! On the wire: `int type, long zxid, buffer data, vector<Id> authinfo`, back to back without an
-//! outer length. Null data and null authinfo make 20 bytes.
+//! The wire layout is `int type, long zxid, buffer data, vector<Id> authinfo`. Packets follow each other without a
+//! length prefix. A packet with null data and null authinfo is 20 bytes long.
 
 mod comparison;
 mod heartbeat;
@@ -19,144 +19,142 @@ pub use heartbeat::Heartbeat;
 pub use records::{ForwardedRequest, Instance, LearnerInfo, PROTOCOL_VERSION, Transfer};
 pub use sessions::{MoveId, SESSIONS_PER_PACKET, SessionPacket};
 
-/// Number of [`Packet::Transfer`]; Apache has none above 19.
+/// Packet type of [`Packet::Transfer`]. Apache's packet types end at 19.
 const TRANSFER: i32 = 1101;
 
-/// Number of [`Packet::Comparison`].
 const COMPARISON: i32 = 1102;
 
-/// Number of [`Packet::Heartbeat`].
 const HEARTBEAT: i32 = 1103;
 
-/// Number of [`Packet::Sessions`].
 const SESSIONS: i32 = 1104;
 
-/// Number of [`Packet::DuplicateId`].
 const DUPLICATE_ID: i32 = 1105;
 
-/// Number of [`Packet::ForeignHistory`].
 const FOREIGN_HISTORY: i32 = 1106;
 
-/// A packet between leader and learner.
+/// A packet between the leader and a learner. Types above 1100 are Quorate extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
-    /// 1: learner to leader.
+    /// REQUEST (type 1): a request that a learner forwards to the leader.
     Request(ForwardedRequest),
-    /// 2: an encoded transaction.
+    /// PROPOSAL (type 2): a transaction for a follower to log and acknowledge.
     Proposal {
-        /// Its zxid.
+        /// Zxid of the proposed transaction.
         zxid: Zxid,
-        /// The transaction, encoded.
+        /// The encoded transaction.
         txn: Bytes,
     },
-    /// 3: durable at the sender.
+    /// ACK (type 3): the sender has durably logged the transaction with this zxid.
     Ack(Zxid),
-    /// 4: durable on a quorum.
+    /// COMMIT (type 4): a quorum has durably logged the transaction with this zxid.
     Commit(Zxid),
-    /// 5 from the leader.
+    /// PING (type 5) from the leader to a learner.
     Ping {
-        /// The leader's last proposal, or a [`probe_zxid`].
+        /// Zxid of the leader's last proposal, or a [`probe_zxid`] for confirming the leadership.
         zxid: Zxid,
     },
-    /// 5 from a learner: never without data, at which Apache's leader would stumble.
+    /// A learner's reply to PING (type 5). Its data is never null, because Apache's leader would fail on that.
     PingReply {
-        /// Copied from the ping.
+        /// The zxid of the PING, echoed back.
         zxid: Zxid,
-        /// Sessions that showed life since the last ping: id, time-out in ms.
+        /// Sessions that were active since the last ping, each with its timeout in ms.
         touched: Vec<(SessionId, i32)>,
     },
-    /// 6 from a learner: does this session live, and may it move to me?
+    /// REVALIDATE (type 6) from a learner: asks whether a reconnecting session is alive, and claims it for the learner.
     Revalidate {
-        /// Id of the session.
+        /// The session that is reconnecting to the learner.
         session: SessionId,
-        /// The client's time-out, ms.
+        /// The client's session timeout in ms.
         timeout_ms: i32,
     },
-    /// 6 from the leader.
+    /// The leader's reply to REVALIDATE (type 6).
     Revalidated {
-        /// Id of the session.
+        /// The session that the learner asked to revalidate.
         session: SessionId,
-        /// The answer.
+        /// Whether the session is still alive.
         valid: bool,
     },
-    /// 7: the oldest sync of this learner is through.
+    /// SYNC (type 7): the learner's oldest pending sync request has completed.
     Sync,
-    /// 8: a committed transaction, to observers.
+    /// INFORM (type 8): a committed transaction, sent to observers.
     Inform {
-        /// Its zxid.
+        /// Zxid of the committed transaction.
         zxid: Zxid,
-        /// The transaction, encoded.
+        /// The encoded transaction.
         txn: Bytes,
     },
-    /// 9: the config of this transaction is in force from here on.
+    /// COMMITANDACTIVATE (type 9): commits a reconfiguration and activates its config.
     CommitAndActivate {
-        /// zxid of the reconfiguration.
+        /// Zxid of the reconfiguration.
         zxid: Zxid,
-        /// Who leads from here on.
+        /// The server that leads under the new config.
         leader: Sid,
     },
-    /// 10: end of the history; from here a new epoch.
+    /// NEWLEADER (type 10): ends the history sent during synchronization and starts the new epoch.
     NewLeader {
-        /// The epoch, counter 0.
+        /// The new epoch, with counter 0.
         zxid: Zxid,
-        /// Text of the leader's config.
+        /// The leader's config as text.
         config: Option<Bytes>,
     },
-    /// 11.
+    /// FOLLOWERINFO (type 11): a follower's first packet to the leader.
     FollowerInfo(LearnerInfo),
-    /// 12: serve.
+    /// UPTODATE (type 12): synchronization is complete, and the learner may serve clients.
     UpToDate,
-    /// 13: what follows continues the learner's history; the zxid is information only.
+    /// DIFF (type 13): the transactions that follow extend the learner's history. The zxid is informational only.
     Diff(Zxid),
-    /// 14: cut the log behind this zxid.
+    /// TRUNC (type 14): the learner must discard all transactions after this zxid.
     Trunc(Zxid),
-    /// 15: a snapshot stream follows.
+    /// SNAP (type 15): a snapshot follows on the connection.
     Snap(Zxid),
-    /// 16.
+    /// OBSERVERINFO (type 16): an observer's first packet to the leader.
     ObserverInfo(LearnerInfo),
-    /// 17: the epoch to come.
+    /// LEADERINFO (type 17): the new epoch that the leader proposes.
     LeaderInfo(Epoch),
-    /// 18: the learner's last zxid and current epoch; `None` when it accepted that epoch before.
+    /// ACKEPOCH (type 18): the learner accepts the new epoch and reports the state of its history.
     AckEpoch {
-        /// Last logged.
+        /// The last zxid that the learner has logged.
         last_zxid: Zxid,
-        /// Epoch of the last leader that it acknowledged.
+        /// The learner's `currentEpoch`; `None` if the learner had already accepted the proposed epoch before.
         current_epoch: Option<Epoch>,
     },
-    /// 1101, ours: transferring the leadership.
+    /// A step of a leadership transfer (type 1101, a Quorate extension).
     Transfer(Transfer),
-    /// 1102, ours: whose data is right.
+    /// A step of the digest comparison that finds diverged servers (type 1102, a Quorate extension).
     Comparison(Comparison),
-    /// 1103, ours: a sign of life; only said to servers that announced to understand it.
+    /// A heartbeat (type 1103, a Quorate extension), sent only to servers that announced support for it.
     Heartbeat(Heartbeat),
-    /// 1104, ours: session leases and moves.
+    /// A packet about session leases or session moves (type 1104, a Quorate extension).
     Sessions(SessionPacket),
-    /// 1105, ours, instead of LEADERINFO: another running server has the learner's id.
+    /// Rejects a learner because another running server has its id. Replaces LEADERINFO (type 1105, a Quorate
+    /// extension).
     DuplicateId,
-    /// 1106, ours, instead of LEADERINFO: the learner's data is from a later epoch than that of a live quorum.
+    /// Rejects a learner whose data is from a later epoch than that of the live quorum. Replaces LEADERINFO (type 1106,
+    /// a Quorate extension).
     ForeignHistory,
-    /// 19: 9 for observers, with the transaction.
+    /// INFORMANDACTIVATE (type 19): delivers a committed reconfiguration to an observer and activates its config.
     InformAndActivate {
-        /// zxid of the reconfiguration.
+        /// Zxid of the reconfiguration.
         zxid: Zxid,
-        /// Who leads from here on.
+        /// The server that leads under the new config.
         leader: Sid,
-        /// The transaction, encoded.
+        /// The encoded reconfiguration transaction.
         txn: Bytes,
     },
-    /// Anything else, which both sides ignore outside of the handshake.
+    /// A packet of an unknown type or subtype. Both sides ignore it, except during the handshake.
     Unknown {
-        /// The number on the wire.
+        /// The packet type as read from the wire.
         kind: i32,
     },
 }
 
-/// Which side's packets are read: PING and REVALIDATE differ by direction.
+/// The sender of the packets being decoded. Needed because PING and REVALIDATE have a different layout in each
+/// direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum From {
-    /// Read by a learner.
+    /// The packets come from the leader.
     Leader,
-    /// Read by the leader.
+    /// The packets come from a follower or observer.
     Learner,
 }
 
@@ -168,21 +166,21 @@ fn epoch_to_wire(epoch: Option<Epoch>) -> i32 {
     epoch.map_or(-1, |e| e.0.cast_signed())
 }
 
-/// The zxid of a PING with which a leader confirms its leadership: the negated number of the round, from 1.
-/// Every learner, Apache's too, copies it into its reply.
+/// Returns the zxid for a PING that confirms the leadership: the negated round number (rounds start at 1). Every
+/// learner, including Apache's, echoes the zxid in its reply.
 #[must_use]
 pub fn probe_zxid(round: u64) -> Zxid {
     Zxid::from_u64(round.wrapping_neg())
 }
 
-/// The round of a [`probe_zxid`]; `None` for any other zxid.
+/// Extracts the round number from a [`probe_zxid`]; `None` for an ordinary zxid.
 #[must_use]
 pub fn probe_round(zxid: Zxid) -> Option<u64> {
     (zxid.to_wire() < 0).then(|| zxid.as_u64().wrapping_neg())
 }
 
 impl Packet {
-    /// Writes the packet.
+    /// Encodes the packet into a new buffer.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::new();
@@ -190,7 +188,7 @@ impl Packet {
         bytes.into()
     }
 
-    /// Appends the same to `to`.
+    /// Appends the encoded packet to `to`.
     pub fn encode_into(&self, to: &mut Vec<u8>) {
         let (kind, zxid, data, auth) = self.parts();
         to.reserve(20 + data.as_ref().map_or(0, Bytes::len));
@@ -294,10 +292,11 @@ impl Packet {
         }
     }
 
-    /// Takes one packet off the front of `buf`; `None` when more bytes are needed.
+    /// Decodes and removes one packet from the front of `buf`. Returns `None` if more bytes are needed.
     ///
     /// # Errors
-    /// A length above `field_len_max`, or data that does not fit the type: the link must close.
+    /// Fails if a length exceeds `field_len_max` or the data is invalid for the packet type. The caller must close the
+    /// connection.
     pub fn take(
         buf: &mut BytesMut,
         side: From,
@@ -309,7 +308,7 @@ impl Packet {
         let mut r = Reader::new(buf.split_to(len).freeze(), field_len_max);
         let kind = r.i32()?;
         let zxid = Zxid::from_wire(r.i64()?);
-        // A slice would keep the whole read buffer for as long as its transaction is kept.
+        // Copy the data: a slice would keep the whole read buffer alive for as long as the transaction is retained.
         let data = r.buffer()?.map(|data| Bytes::copy_from_slice(&data));
         let auth = r.vector(Id::decode)?;
         Self::from_parts(side, kind, zxid, data, auth).map(Some)
@@ -403,7 +402,7 @@ impl Packet {
     }
 }
 
-/// Length of the packet at the front of `buf`, once all of it is there.
+/// Returns the length of the packet at the front of `buf`; `None` if the packet is still incomplete.
 fn packet_len(buf: &[u8], field_len_max: usize) -> Result<Option<usize>, DecodeError> {
     let int_at = |at: usize| -> Option<i32> {
         buf.get(at..)?
@@ -427,7 +426,7 @@ fn packet_len(buf: &[u8], field_len_max: usize) -> Result<Option<usize>, DecodeE
         return Ok(None);
     };
     at += 4;
-    // Each identity takes at least its two length words, so this many fit into the limit at most.
+    // Each identity needs at least 8 bytes for its two length prefixes, which limits the plausible count.
     if ids > 0 && length(ids)? > field_len_max / 8 {
         return Err(DecodeError::UnreasonableLength(i64::from(ids)));
     }

@@ -1,4 +1,5 @@
-//! Between what reads a data directory and what builds a state from it: neither knows the other.
+//! The interface between the storage crate, which reads a data directory, and the core, which rebuilds its state from
+//! it. Neither crate depends on the other.
 
 use bytes::Bytes;
 
@@ -6,27 +7,28 @@ use crate::ids::Zxid;
 use crate::snapshot::SnapshotItem;
 use crate::txn::Txn;
 
-/// Takes what recovery reads, in order. An error is the reader's word that the content is bad.
+/// Receives the snapshot and then the logged transactions during recovery. Returning an error marks the data as
+/// corrupt.
 pub trait RecoverySink {
-    /// A snapshot follows. Called again when that one turns out to be bad: start afresh. Not called
-    /// at all when the directory is empty.
+    /// Starts loading a snapshot. If that snapshot is corrupt, this is called again for an older one, and the sink must
+    /// reset its state. Not called for an empty data directory.
     fn begin(&mut self, snapshot_zxid: Zxid);
 
-    /// A piece of the snapshot.
+    /// Receives the next session, ACL or znode of the snapshot.
     ///
     /// # Errors
-    /// A piece that cannot be; an older snapshot is tried.
+    /// Fails if the item is invalid. Recovery then tries an older snapshot.
     fn item(&mut self, item: SnapshotItem) -> Result<(), String>;
 
-    /// The snapshot is whole, with the zxid and the tree digest that its end names.
+    /// Finishes loading the snapshot. `digest` is the zxid and tree digest from the snapshot's trailer, if present.
     ///
     /// # Errors
-    /// A tree that cannot be; an older snapshot is tried.
+    /// Fails if the loaded tree is inconsistent. Recovery then tries an older snapshot.
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String>;
 
-    /// The next transaction behind the snapshot, decoded and as it stands in the log.
+    /// Receives the next logged transaction after the snapshot, both decoded and as raw bytes.
     ///
     /// # Errors
-    /// A transaction that cannot be: the log is damaged.
+    /// Fails if the transaction is invalid, which means that the log is corrupt.
     fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String>;
 }

@@ -1,5 +1,5 @@
-//! The body of a snapshot: sessions, ACL table, nodes. The same layout is in snapshot files and on
-//! the wire after SNAP (`SerializeUtils.serializeSnapshot`, `DataTree.serialize`).
+//! The body of a snapshot: sessions, ACL table and znodes. Snapshot files and the stream after a SNAP packet share this
+//! layout (`SerializeUtils.serializeSnapshot`, `DataTree.serialize`).
 //!
 //! ```text
 //! int sessionCount { long id, int timeoutMs }*
@@ -7,8 +7,8 @@
 //! { ustring path, buffer data, long aclId, StatPersisted }*     parents first, the root as ""
 //! ustring "/"
 //! ```
-//! The parser is fed with pieces of any size and gives items as they are complete, so that neither
-//! a file nor a stream needs to be in memory as a whole.
+//! The parser is incremental: it accepts chunks of any size and yields each item once it is complete, so a snapshot
+//! never has to be in memory as a whole.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -17,50 +17,50 @@ use crate::error::DecodeError;
 use crate::ids::SessionId;
 use crate::jute::{Reader, Writer};
 
-/// ACL id of nodes that anyone may do anything with and that have no entry in the ACL table.
+/// ACL id of znodes that are open to everyone. This id has no entry in the snapshot's ACL table.
 pub const ACL_OPEN_UNSAFE: i64 = -1;
 
-/// Ends the stream that follows a SNAP packet.
+/// Marker that ends the snapshot stream after a SNAP packet.
 pub const SNAP_SIGNATURE: &str = "BenWasHere";
 
-/// One piece of a snapshot.
+/// One record of a snapshot body: a session, an ACL table entry or a znode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SnapshotItem {
-    /// A session and its time-out in ms.
+    /// An entry of the session table.
     Session {
-        /// Id of the session.
+        /// The session id.
         id: SessionId,
-        /// Negotiated time-out, ms.
+        /// Negotiated session timeout in ms.
         timeout_ms: i32,
     },
-    /// A row of the ACL table.
+    /// An entry of the ACL table, which znodes reference by id.
     AclEntry {
-        /// Local to this snapshot.
+        /// Id by which znodes reference this ACL; valid only within this snapshot.
         id: i64,
-        /// The list.
+        /// The ACL that the id stands for.
         acl: Vec<Acl>,
     },
-    /// A node; the root has the empty path.
+    /// A znode with its data, ACL reference and metadata.
     Node {
-        /// Absolute path.
+        /// Absolute path of the znode; empty for the root.
         path: String,
-        /// `None` is null, which is not the same as empty.
+        /// The znode's data. `None` is null, which is distinct from empty data.
         data: Option<Bytes>,
-        /// Row of the ACL table, or [`ACL_OPEN_UNSAFE`].
+        /// Id of an entry in the ACL table, or [`ACL_OPEN_UNSAFE`].
         acl_id: i64,
-        /// The rest.
+        /// The znode's metadata.
         stat: StatPersisted,
     },
 }
 
-/// What the parser could make of the bytes so far.
+/// Result of one call to [`BodyParser::next`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
-    /// Feed more bytes.
+    /// The buffer holds no complete item; the caller must append more bytes.
     NeedMore,
-    /// The next item.
+    /// The next complete item of the snapshot.
     Item(SnapshotItem),
-    /// The body is complete; what follows it is still in the buffer.
+    /// The snapshot body has ended. Any bytes after it remain in the buffer.
     End,
 }
 
@@ -74,7 +74,7 @@ enum Stage {
     End,
 }
 
-/// Resumable parser of a snapshot body.
+/// Incremental parser for a snapshot body.
 #[derive(Debug)]
 pub struct BodyParser {
     stage: Stage,
@@ -82,7 +82,7 @@ pub struct BodyParser {
 }
 
 impl BodyParser {
-    /// Starts at the session count; a field of more than `field_len_max` bytes is refused.
+    /// Creates a parser for a new snapshot body that rejects fields longer than `field_len_max` bytes.
     #[must_use]
     pub fn new(field_len_max: usize) -> Self {
         Self {
@@ -91,10 +91,10 @@ impl BodyParser {
         }
     }
 
-    /// Takes the next item off the front of `buf`; an incomplete one stays there.
+    /// Decodes and removes the next item from the front of `buf`. An incomplete item stays in the buffer.
     ///
     /// # Errors
-    /// Bytes that are no snapshot body.
+    /// Fails if the snapshot body is malformed.
     pub fn next(&mut self, buf: &mut BytesMut) -> Result<Progress, DecodeError> {
         loop {
             let attempt = if self.stage == Stage::Nodes {
@@ -119,7 +119,8 @@ impl BodyParser {
         }
     }
 
-    /// Takes a node off the front, whose data is not copied: there are many.
+    /// Decodes and removes a znode from the front of `buf`. Znodes make up most of a snapshot, so their data is not
+    /// copied.
     fn node(
         &self,
         buf: &mut BytesMut,
@@ -130,11 +131,11 @@ impl BodyParser {
             Ok(at.saturating_add(4 + usize::try_from(len).unwrap_or(0)))
         };
         let end = match field(0)? {
-            // The path that ends the body is that of no node.
+            // The path "/" terminates the body and has no further fields.
             5 if buf.get(4) == Some(&b'/') => 5,
             path_end => field(path_end)? + size_of::<i64>() + StatPersisted::LEN,
         };
-        // One that is too long is refused before all of it has come.
+        // Reject an oversized znode immediately instead of waiting for all of its bytes.
         let longest = 2 * self.field_len_max.saturating_add(100);
         if buf.len() < end && end <= longest {
             return Err(DecodeError::UnexpectedEnd);
@@ -144,8 +145,8 @@ impl BodyParser {
         Ok((0, stage, item))
     }
 
-    /// Parses from copies of the front that grow until the item fits: most items are small, and a
-    /// copy of everything buffered per item would cost more than the parsing.
+    /// Parses one item from a copy of the start of `buf`, enlarging the copy until the item fits. Most items are small,
+    /// and copying the whole buffer for each would cost more than the parsing.
     fn attempt(&self, buf: &BytesMut) -> Result<(usize, Stage, Option<SnapshotItem>), DecodeError> {
         let mut window = 256;
         loop {
@@ -219,14 +220,14 @@ fn count(n: i32) -> Result<u32, DecodeError> {
     u32::try_from(n).map_err(|_| DecodeError::UnreasonableLength(i64::from(n)))
 }
 
-/// Writes the pieces of a body in their order.
+/// Encodes a snapshot body. The caller must write sessions, ACLs and znodes in that order.
 #[derive(Debug, Default)]
 pub struct BodyWriter {
     out: Writer,
 }
 
 impl BodyWriter {
-    /// Starts with the two tables.
+    /// Creates a writer and writes the complete session table and ACL table.
     pub fn new(
         sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
         acls: &[(i64, &[Acl])],
@@ -243,42 +244,42 @@ impl BodyWriter {
         body
     }
 
-    /// Begins a table of so many rows: first that of the sessions, then that of the ACLs.
+    /// Writes the row count that starts the session table or the ACL table.
     pub fn count(&mut self, rows: usize) {
         self.out.count(rows);
     }
 
-    /// Adds a session with its time-out, ms.
+    /// Writes one entry of the session table.
     pub fn session(&mut self, id: SessionId, timeout_ms: i32) {
         self.out.i64(id.0);
         self.out.i32(timeout_ms);
     }
 
-    /// Adds a row of the ACL table.
+    /// Writes one entry of the ACL table.
     pub fn acl(&mut self, id: i64, acl: &[Acl]) {
         self.out.i64(id);
         Acl::encode_all(acl, &mut self.out);
     }
 
-    /// Number of bytes so far.
+    /// Returns the number of bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {
         self.out.len()
     }
 
-    /// Whether nothing was written.
+    /// Whether no bytes have been written.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.out.is_empty()
     }
 
-    /// What was written, for a body that another writer goes on with.
+    /// Returns the bytes written so far without the end marker, as one chunk of a body that another writer continues.
     #[must_use]
     pub fn into_piece(self) -> Bytes {
         self.out.into_bytes()
     }
 
-    /// Adds a node; parents must come before their children, the root (`""`) first.
+    /// Writes a znode. The root (`""`) must come first, and every parent before its children.
     pub fn node(
         &mut self,
         path: impl AsRef<[u8]>,
@@ -292,7 +293,7 @@ impl BodyWriter {
         stat.encode(&mut self.out);
     }
 
-    /// Ends the body.
+    /// Writes the end marker and returns the encoded bytes.
     #[must_use]
     pub fn finish(mut self) -> Bytes {
         self.out.string("/");

@@ -1,25 +1,26 @@
-//! Text files that people write, as editors save them.
+//! Decodes hand-edited text files regardless of their encoding and line endings.
 //!
-//! Windows writes byte order marks, UTF-16 and its own line ends, and old editors one byte per character. All of them
-//! mean the same text, so each file of this kind is read here: the configuration, the members, `myid`, JAAS, PEM,
-//! passwords, and what people give to the command line client.
+//! Windows editors produce byte order marks, UTF-16 and CRLF, and old editors produce ISO 8859-1. All user-supplied
+//! text goes through this module: the configuration, the member list, `myid`, JAAS and PEM files, passwords, and input
+//! files of the command line client.
 
-/// A byte order mark, decoded.
+/// The Unicode byte order mark.
 const MARK: char = '\u{feff}';
 
-/// What is written behind the end of a text: NUL by programs in C, Ctrl-Z by those of DOS.
+/// Terminators that may trail a text: NUL from C programs and Ctrl-Z from DOS programs.
 const BEHIND_THE_END: [char; 2] = ['\0', '\u{1a}'];
 
-/// The text of a file, without byte order marks and with `\n` at the end of each line.
+/// Decodes a text file, removes byte order marks and normalizes line endings to `\n`.
 ///
-/// What is neither UTF-16 nor UTF-8 has one byte per character (ISO 8859-1), as Java reads the files of `ZooKeeper`.
+/// Input that is neither UTF-16 nor valid UTF-8 is decoded as ISO 8859-1, the encoding in which Java reads ZooKeeper's
+/// config files.
 #[must_use]
 pub fn text_of(raw: &[u8]) -> String {
     let text = match raw {
         [0xEF, 0xBB, 0xBF, rest @ ..] => eight_bits(rest),
         [0xFF, 0xFE, rest @ ..] => sixteen_bits(rest, u16::from_le_bytes),
         [0xFE, 0xFF, rest @ ..] => sixteen_bits(rest, u16::from_be_bytes),
-        // Without a mark, the first character tells: no such file begins with anything beyond ASCII.
+        // Without a byte order mark, detect UTF-16 by the zero byte in the first character, which is always ASCII.
         [first, 0, ..] if *first != 0 => sixteen_bits(raw, u16::from_le_bytes),
         [0, first, ..] if *first != 0 => sixteen_bits(raw, u16::from_be_bytes),
         _ => eight_bits(raw),
@@ -29,7 +30,7 @@ pub fn text_of(raw: &[u8]) -> String {
     } else {
         text
     };
-    // Files that were put together have the marks of each part.
+    // Concatenated files can have a byte order mark at the start of each part.
     let mut text = if text.contains(MARK) {
         text.replace(MARK, "")
     } else {

@@ -1,8 +1,7 @@
-//! Transactions as they are proposed and logged: header, body, digest.
+//! Encoding of transactions as they are proposed and logged.
 //!
-//! Layout: `TxnHeader` (32 bytes), the record of its type, then optionally `TxnDigest` (12 bytes).
-//! The same bytes travel in PROPOSAL and INFORM and stand in the log (`SerializeUtils`,
-//! `zookeeper.jute` module `txn`).
+//! The layout is a `TxnHeader` (32 bytes), the body for its type, and an optional `TxnDigest` (12 bytes). PROPOSAL and
+//! INFORM packets and the transaction log all use the same bytes (`SerializeUtils`, `zookeeper.jute` module `txn`).
 
 use bytes::Bytes;
 
@@ -11,56 +10,56 @@ use crate::error::DecodeError;
 use crate::ids::{SessionId, Xid, Zxid};
 use crate::jute::{Reader, Writer};
 
-/// Type numbers in a transaction header; for writes they equal the opcodes.
+/// Transaction type numbers in a `TxnHeader`. For writes, they equal the request opcodes.
 pub mod kind {
-    /// Error transaction: a request that failed and still took a zxid.
+    /// Records a request that failed but still consumed a zxid.
     pub const ERROR: i32 = -1;
-    /// Session creation.
+    /// Creates a session.
     pub const CREATE_SESSION: i32 = -10;
-    /// Session end.
+    /// Closes a session and deletes its ephemeral znodes.
     pub const CLOSE_SESSION: i32 = -11;
-    /// create.
+    /// Creates a persistent or ephemeral znode.
     pub const CREATE: i32 = 1;
-    /// delete.
+    /// Deletes a znode.
     pub const DELETE: i32 = 2;
-    /// setData.
+    /// Replaces the data of a znode.
     pub const SET_DATA: i32 = 5;
-    /// setACL.
+    /// Replaces the ACL of a znode.
     pub const SET_ACL: i32 = 7;
-    /// check, only inside a multi.
+    /// Checks the version of a znode; valid only inside a multi.
     pub const CHECK: i32 = 13;
-    /// multi.
+    /// Applies several operations atomically.
     pub const MULTI: i32 = 14;
-    /// create2.
+    /// Creates a persistent or ephemeral znode, with the `Stat` in the client's reply.
     pub const CREATE2: i32 = 15;
-    /// reconfig.
+    /// Changes the ensemble membership.
     pub const RECONFIG: i32 = 16;
-    /// createContainer.
+    /// Creates a container znode.
     pub const CREATE_CONTAINER: i32 = 19;
-    /// deleteContainer.
+    /// Deletes a container or TTL znode that the server has found to be expired.
     pub const DELETE_CONTAINER: i32 = 20;
-    /// createTTL.
+    /// Creates a znode with a time to live.
     pub const CREATE_TTL: i32 = 21;
 }
 
-/// Digest version that 3.6 and later write.
+/// Version in the `TxnDigest` records of ZooKeeper 3.6 and later.
 pub const DIGEST_VERSION: i32 = 2;
 
-/// `TxnHeader` without its type, which the body knows.
+/// Apache's `TxnHeader` without the type field, which is derived from the [`TxnBody`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TxnHeader {
-    /// The session that asked, or [`SessionId::NONE`].
+    /// The session that issued the request, or [`SessionId::NONE`] for a server-initiated transaction.
     pub session: SessionId,
-    /// The session's own number of the request.
+    /// The client's id of the request that caused this transaction.
     pub xid: Xid,
-    /// The transaction's id.
+    /// The zxid that the leader assigned to this transaction.
     pub zxid: Zxid,
-    /// Leader's wall clock, ms since the epoch.
+    /// Timestamp in Unix ms, from the leader's wall clock.
     pub time_ms: i64,
 }
 
 impl TxnHeader {
-    /// The time in an encoded transaction; `None` when it is too short for one.
+    /// Reads the timestamp (Unix ms) of an encoded transaction without decoding the rest; `None` if `raw` is too short.
     #[must_use]
     pub fn time_of(raw: &[u8]) -> Option<i64> {
         raw.get(20..28)?
@@ -69,103 +68,104 @@ impl TxnHeader {
             .map(i64::from_be_bytes)
     }
 
-    /// Whether an encoded transaction is the end of a session.
+    /// Whether the encoded transaction is a closeSession.
     #[must_use]
     pub fn ends_session(raw: &[u8]) -> bool {
         raw.get(28..32) == Some(&kind::CLOSE_SESSION.to_be_bytes())
     }
 }
 
-/// What kind of node a create makes; decides type number and record layout.
+/// The kind of znode that a create transaction makes. Determines the transaction type and the record layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateKind {
-    /// Persistent, type 1 or 15.
+    /// A persistent znode (transaction type 1 or 15).
     Persistent,
-    /// Tied to the session, type 1 or 15.
+    /// An ephemeral znode, owned by the creating session (transaction type 1 or 15).
     Ephemeral,
-    /// Deleted when it had children and has none, type 19.
+    /// A container znode, deleted after its last child is deleted (transaction type 19).
     Container,
-    /// Deleted after its time, type 21; ms.
+    /// A znode with a time to live in ms (transaction type 21).
     Ttl(i64),
 }
 
-/// A create in any of its forms.
+/// The body of a create, create2, createContainer or createTTL transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTxn {
-    /// The final path, sequence number included.
+    /// Path of the new znode, including any sequence number.
     pub path: String,
-    /// `None` is null.
+    /// Initial data of the znode; `None` is null on the wire.
     pub data: Option<Bytes>,
-    /// The resolved ACL; `None` means open.
+    /// The ACL with `auth` entries expanded to identities; `None` means open to everyone.
     pub acl: Option<Vec<Acl>>,
-    /// Kind of node.
+    /// Whether the znode is persistent, ephemeral, a container or has a TTL.
     pub kind: CreateKind,
-    /// The parent's stored cversion after this create; -1 in old records: one more than before.
+    /// The parent's persisted `cversion` after this create. -1 in old records means the previous value plus one.
     pub parent_cversion: i32,
-    /// Whether the type is create2 (15), which only differs in the reply that the client gets.
+    /// Whether the transaction type is create2 (15), which differs from create only in the client's reply.
     pub create2: bool,
 }
 
-/// The record of a transaction.
+/// The type-specific body of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TxnBody {
-    /// A session begins.
+    /// Creates the session that the transaction header names.
     CreateSession {
-        /// Negotiated time-out, ms.
+        /// Negotiated session timeout in ms.
         timeout_ms: i32,
     },
-    /// A session ends.
+    /// Closes the session that the transaction header names.
     CloseSession {
-        /// Its ephemerals; `None` in records of servers that do not list them.
+        /// Paths of the session's ephemeral znodes; `None` if the server that wrote the record does not list them.
         paths: Option<Vec<String>>,
     },
-    /// A request that failed after it got a zxid.
+    /// Records a request that failed but still consumed a zxid.
     Error {
-        /// The code that the client gets.
+        /// The error code returned to the client.
         code: i32,
     },
-    /// Any create.
+    /// Creates a znode of any kind.
     Create(CreateTxn),
-    /// delete or deleteContainer.
+    /// Deletes a znode (delete or deleteContainer).
     Delete {
-        /// Path of the node.
+        /// Path of the znode to delete.
         path: String,
-        /// Type 20 instead of 2.
+        /// Whether the transaction type is deleteContainer (20) rather than delete (2).
         container: bool,
     },
-    /// setData or reconfig.
+    /// Replaces the data of a znode (setData), or of the config znode (reconfig).
     SetData {
-        /// Path of the node.
+        /// Path of the znode to update.
         path: String,
-        /// `None` is null.
+        /// The new data; `None` is null on the wire.
         data: Option<Bytes>,
-        /// The new version.
+        /// The znode's data version after this transaction.
         version: i32,
-        /// Type 16 instead of 5.
+        /// Whether the transaction type is reconfig (16) rather than setData (5).
         reconfig: bool,
     },
-    /// setACL.
+    /// Replaces the ACL of a znode.
     SetAcl {
-        /// Path of the node.
+        /// Path of the znode to update.
         path: String,
-        /// The resolved list.
+        /// The new ACL, with `auth` entries expanded to identities.
         acl: Option<Vec<Acl>>,
-        /// The new aversion.
+        /// The znode's ACL version (`aversion`) after this transaction.
         version: i32,
     },
-    /// check, only inside a multi.
+    /// A successful version check; valid only inside a multi.
     Check {
-        /// Path of the node.
+        /// Path of the checked znode.
         path: String,
-        /// Current version + 1, as Apache writes it.
+        /// The znode's current version plus one, as Apache writes it.
         version: i32,
     },
-    /// All or nothing.
+    /// Several operations that are applied atomically.
     Multi(Vec<TxnBody>),
 }
 
 impl TxnBody {
-    /// Bytes of path and data, where a body has one of each: its buffer is then made once.
+    /// Returns the length of path plus data for create and setData, otherwise 0. Used to preallocate the encoding
+    /// buffer.
     fn content_len(&self) -> usize {
         let (Self::Create(CreateTxn { path, data, .. }) | Self::SetData { path, data, .. }) = self
         else {
@@ -174,7 +174,7 @@ impl TxnBody {
         path.len() + data.as_ref().map_or(0, Bytes::len)
     }
 
-    /// Bytes of the record. It is encoded to find out.
+    /// Returns the encoded length of the body in bytes. Not cheap: it encodes the body to measure it.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         let mut w = Writer::with_capacity(128 + self.content_len());
@@ -182,7 +182,7 @@ impl TxnBody {
         w.len()
     }
 
-    /// The type number of the header.
+    /// Returns the transaction type number for the header.
     #[must_use]
     pub fn kind(&self) -> i32 {
         match self {
@@ -328,7 +328,7 @@ fn decode_create(kind_no: i32, r: &mut Reader) -> Result<CreateTxn, DecodeError>
     let acl = r.vector(Acl::decode)?;
     let plain = matches!(kind_no, kind::CREATE | kind::CREATE2);
     let ephemeral = plain && r.bool()?;
-    // Servers before 3.4 wrote no parentCVersion.
+    // ZooKeeper before 3.4 did not write `parentCVersion`.
     let parent_cversion = if plain && r.remaining() == 0 {
         -1
     } else {
@@ -351,8 +351,10 @@ fn decode_create(kind_no: i32, r: &mut Reader) -> Result<CreateTxn, DecodeError>
     })
 }
 
-/// Paths of a closeSession, which may be absent with or without a digest behind: 12 bytes that
-/// begin with the digest version are a digest, since two paths need 16 and one needs a count of 1.
+/// Decodes the optional path list of a closeSession, which an optional digest may follow.
+///
+/// Exactly 12 remaining bytes that start with the digest version (2) are a digest, because a list of two paths would be
+/// longer.
 fn decode_close_paths(r: &mut Reader) -> Result<Option<Vec<String>>, DecodeError> {
     let digest_only = r.remaining() == 12 && r.clone().i32()? == DIGEST_VERSION;
     if r.remaining() == 0 || digest_only {
@@ -373,22 +375,22 @@ fn decode_multi(r: &mut Reader) -> Result<Vec<TxnBody>, DecodeError> {
     Ok(ops.unwrap_or_default())
 }
 
-/// One transaction.
+/// A decoded transaction: header, body and optional tree digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Txn {
-    /// Who, when, which.
+    /// Session, xid, zxid and timestamp of the transaction.
     pub header: TxnHeader,
-    /// The change itself.
+    /// The change that the transaction applies.
     pub body: TxnBody,
-    /// Digest of the tree after it; `None` on error transactions and when digests are off.
+    /// Digest of the data tree after this transaction; `None` for error transactions and when digests are disabled.
     pub digest: Option<u64>,
 }
 
 impl Txn {
-    /// Length of a `TxnHeader`, bytes.
+    /// Encoded length of a `TxnHeader` in bytes.
     pub const HEADER_LEN: usize = 32;
 
-    /// Writes header, record and digest.
+    /// Encodes the header, the body and the digest, if any.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(128 + self.body.content_len());
@@ -405,10 +407,10 @@ impl Txn {
         w.into_bytes()
     }
 
-    /// Reads what [`Txn::encode`] or an Apache server wrote; bytes after the digest are ignored.
+    /// Decodes a transaction written by [`Txn::encode`] or by an Apache server. Bytes after the digest are ignored.
     ///
     /// # Errors
-    /// Bytes that are no transaction, or a type that a log may not hold.
+    /// Fails if the transaction is malformed, has an unknown type, or is a check outside of a multi.
     pub fn decode(raw: Bytes) -> Result<Self, DecodeError> {
         let mut r = Reader::unlimited(raw);
         let session = SessionId(r.i64()?);
@@ -439,10 +441,10 @@ impl Txn {
         })
     }
 
-    /// The zxid of encoded bytes, without decoding the rest.
+    /// Reads the zxid of an encoded transaction without decoding the rest.
     ///
     /// # Errors
-    /// Fewer bytes than a header.
+    /// Fails if `raw` ends before the end of the zxid field.
     pub fn zxid_of(raw: &[u8]) -> Result<Zxid, DecodeError> {
         let field = raw.get(12..20).and_then(|f| f.first_chunk::<8>());
         let field = field.ok_or(DecodeError::UnexpectedEnd)?;

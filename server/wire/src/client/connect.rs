@@ -1,4 +1,5 @@
-//! The first frame in each direction (`ConnectRequest`, `ConnectResponse`); no headers around them.
+//! The session handshake (`ConnectRequest`, `ConnectResponse`): the first frame in each direction, sent without a
+//! header.
 
 use bytes::Bytes;
 
@@ -6,30 +7,30 @@ use crate::error::DecodeError;
 use crate::ids::{SessionId, Zxid};
 use crate::jute::{Reader, Writer};
 
-/// Length of a session password, bytes.
+/// Length of a session password in bytes.
 pub const PASSWORD_LEN: usize = 16;
 
-/// A client asks for a new session or for its old one.
+/// A client's request to create a new session or resume an existing one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectRequest {
-    /// The newest state that the client has seen; a server that is behind must not take it.
+    /// The highest zxid that the client has seen. A server that is behind this zxid must reject the connection.
     pub last_zxid_seen: Zxid,
-    /// Wanted session time-out, ms; may be anything.
+    /// Requested session timeout in ms; not validated.
     pub timeout_ms: i32,
-    /// `None`: a new session.
+    /// The session to resume; `None` requests a new session.
     pub session: Option<SessionId>,
-    /// Proof of owning the session; anything for a new one.
+    /// Password of the session to resume; ignored for a new session.
     pub password: Bytes,
-    /// Whether a read-only server will do; `None`: an old client that does not send the byte and
-    /// does not expect it in the response.
+    /// Whether the client accepts a read-only server. `None` for old clients, which omit the flag and do not expect it
+    /// in the response.
     pub read_only: Option<bool>,
 }
 
 impl ConnectRequest {
-    /// Reads the frame; trailing bytes are ignored.
+    /// Decodes a connect request from a frame's payload, ignoring trailing bytes.
     ///
     /// # Errors
-    /// A frame that is too short or has a bad length in it.
+    /// Fails if the frame is truncated or the password length is invalid.
     pub fn decode(frame: Bytes) -> Result<Self, DecodeError> {
         let mut r = Reader::unlimited(frame);
         let _protocol_version = r.i32()?;
@@ -51,7 +52,7 @@ impl ConnectRequest {
         })
     }
 
-    /// Writes the frame's content, for clients.
+    /// Encodes the connect request, without the frame's length prefix.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(45);
@@ -67,21 +68,21 @@ impl ConnectRequest {
     }
 }
 
-/// The answer: a session, or a refusal (time-out 0), after which the server closes.
+/// The server's handshake response. A timeout of 0 rejects the session, and the server then closes the connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectResponse {
-    /// Negotiated time-out, ms; 0 refuses.
+    /// Negotiated session timeout in ms; 0 if the session is rejected.
     pub timeout_ms: i32,
-    /// The session; zero when refused.
+    /// The session id; zero if the session is rejected.
     pub session: SessionId,
-    /// Its password; zeros when refused.
+    /// The session password; all zeros if the session is rejected.
     pub password: [u8; PASSWORD_LEN],
-    /// Mirrors the request's byte: `None` when that was absent.
+    /// Whether the server is read-only; `None` (not sent) if the request had no read-only flag.
     pub read_only: Option<bool>,
 }
 
 impl ConnectResponse {
-    /// The session is unknown, expired, or not the asker's.
+    /// Builds the rejection for an unknown or expired session, or for a wrong password.
     #[must_use]
     pub fn refusal(read_only: Option<bool>) -> Self {
         Self {
@@ -92,7 +93,7 @@ impl ConnectResponse {
         }
     }
 
-    /// Writes the frame's content.
+    /// Encodes the connect response, without the frame's length prefix.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(37);
@@ -106,10 +107,10 @@ impl ConnectResponse {
         w.into_bytes()
     }
 
-    /// Reads the frame's content, for clients.
+    /// Decodes a connect response from a frame's payload.
     ///
     /// # Errors
-    /// Bytes that are no such record.
+    /// Fails if the frame is truncated or the password is not 16 bytes long.
     pub fn decode(frame: Bytes) -> Result<Self, DecodeError> {
         let mut r = Reader::unlimited(frame);
         let _protocol_version = r.i32()?;
@@ -134,10 +135,10 @@ impl ConnectResponse {
     }
 }
 
-/// The password of a session: a function of its id alone, the same on every server.
+/// Derives a session's password from its id alone, so that every server computes the same value.
 ///
-/// Apache feeds `id ^ 0xB3415C00` to `java.util.Random` and takes 16 bytes
-/// (`SessionTrackerImpl`, `ZooKeeperServer.generatePasswd`); a checksum, not a secret.
+/// Matches Apache's `ZooKeeperServer.generatePasswd`, which seeds `java.util.Random` with `id ^ 0xB3415C00` and takes
+/// 16 bytes. The result is a checksum, not a secret.
 #[must_use]
 #[expect(
     clippy::cast_possible_truncation,

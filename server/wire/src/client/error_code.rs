@@ -1,25 +1,25 @@
-//! The error numbers of the client protocol (`KeeperException.Code`).
+//! Error codes of the client protocol (`KeeperException.Code`).
 
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $name:ident = $number:literal;)*) => {
-        /// Why a request failed; part of the replicated outcome of a write.
+        /// The error code of a failed request. For a write, the code is part of the replicated outcome.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum ErrorCode { $($(#[$doc])* $name,)* }
 
         impl ErrorCode {
-            /// The error with this number; `None` when there is none.
+            /// Converts a wire number to an error code; `None` if the number is unknown.
             #[must_use]
             pub fn from_wire(number: i32) -> Option<Self> {
                 match number { $($number => Some(Self::$name),)* _ => None }
             }
 
-            /// Its name, such as `NoNode`.
+            /// Returns the name of the error code, such as `NoNode`.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)* }
             }
 
-            /// Its number.
+            /// Returns the number that represents this error on the wire.
             #[must_use]
             pub fn to_wire(self) -> i32 {
                 match self { $(Self::$name => $number,)* }
@@ -29,52 +29,52 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    /// In a failed multi: the operations after the one that failed.
+    /// Result of every operation that follows the failed operation in a multi.
     RuntimeInconsistency = -2;
-    /// The body does not decode.
+    /// The request body could not be decoded.
     MarshallingError = -5;
-    /// Nobody answers this operation here.
+    /// The server does not implement the operation.
     Unimplemented = -6;
-    /// Nothing was done, and it may be tried again later.
+    /// The request was not executed and may be retried later.
     OperationTimeout = -7;
-    /// A path, flag or argument outside of its domain.
+    /// A path, flag or other argument is invalid.
     BadArguments = -8;
-    /// No quorum of the wanted membership is connected and synchronized.
+    /// The proposed membership has no quorum of connected, synchronized servers.
     NewConfigNoQuorum = -13;
-    /// Another reconfiguration is under way.
+    /// Another reconfiguration is in progress.
     ReconfigInProgress = -14;
-    /// The node is not there.
+    /// The znode does not exist.
     NoNode = -101;
-    /// The ACL forbids it.
+    /// The znode's ACL denies the operation.
     NoAuth = -102;
-    /// The version is another one.
+    /// The expected version does not match the current version.
     BadVersion = -103;
-    /// Ephemerals have no children.
+    /// The parent is an ephemeral znode, which cannot have children.
     NoChildrenForEphemerals = -108;
-    /// The node is there already.
+    /// The znode already exists.
     NodeExists = -110;
-    /// The node has children.
+    /// The znode cannot be deleted because it has children.
     NotEmpty = -111;
-    /// The session is gone or closing.
+    /// The session has expired or is closing.
     SessionExpired = -112;
-    /// The ACL is empty or has an entry that no provider knows.
+    /// The ACL is empty or has an entry that no authentication provider accepts.
     InvalidAcl = -114;
-    /// The credentials are refused; the connection closes.
+    /// The credentials were rejected; the server closes the connection.
     AuthFailed = -115;
-    /// Another server owns the session; never sent, the connection closes.
+    /// The session has moved to another server. The old server closes the connection instead of sending this code.
     SessionMoved = -118;
-    /// The server only reads.
+    /// The request is a write, but the server is in read-only mode.
     NotReadOnly = -119;
-    /// An ephemeral was asked for in a local session that may not be upgraded.
+    /// A local session tried to create an ephemeral znode while session upgrading is disabled.
     EphemeralOnLocalSession = -120;
-    /// No such watch.
+    /// The watch to check or remove does not exist.
     NoWatcher = -121;
-    /// `reconfigEnabled` is false.
+    /// The reconfiguration was rejected because `reconfigEnabled` is false.
     ReconfigDisabled = -123;
-    /// The connection has no identity of a scheme that is required; it closes.
+    /// The client has not authenticated with a required scheme; the server closes the connection.
     SessionClosedRequireSaslAuth = -124;
-    /// A hard quota would be exceeded.
+    /// The write would exceed a hard quota.
     QuotaExceeded = -125;
-    /// The request waited too long in the throttle's queue and was not carried out.
+    /// The request waited too long in the throttle queue and was not executed.
     ThrottledOp = -127;
 }

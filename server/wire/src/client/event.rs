@@ -7,22 +7,22 @@ use crate::error::DecodeError;
 use crate::ids::{Xid, Zxid};
 use crate::jute::{Reader, Writer};
 
-/// The xid of a notification.
+/// Reserved xid that marks a reply header as a watch notification.
 pub const EVENT_XID: Xid = Xid(-1);
 
-/// `SyncConnected`, the only state that a server sends.
+/// `KeeperState.SyncConnected`, the only state that a server sends in a watch notification.
 const STATE_SYNC_CONNECTED: i32 = 3;
 
-/// What happened to the watched path.
+/// The change that triggered a watch (`Watcher.Event.EventType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventKind {
-    /// The node appeared.
+    /// The znode was created.
     NodeCreated,
-    /// The node went.
+    /// The znode was deleted.
     NodeDeleted,
-    /// Its data was set.
+    /// The znode's data was set.
     NodeDataChanged,
-    /// A child came or went.
+    /// A child of the znode was created or deleted.
     NodeChildrenChanged,
 }
 
@@ -37,17 +37,18 @@ impl EventKind {
     }
 }
 
-/// One notification.
+/// A watch notification from the server to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatcherEvent {
-    /// What happened.
+    /// The change that triggered the watch.
     pub kind: EventKind,
-    /// To which path.
+    /// Path of the affected znode.
     pub path: String,
 }
 
 impl WatcherEvent {
-    /// Writes header and record; `zxid` is the transaction's, or `None` for a catch-up event.
+    /// Encodes the notification with its reply header. `zxid` is that of the triggering transaction, or `None` for an
+    /// event that the client missed while disconnected.
     #[must_use]
     pub fn encode(&self, zxid: Option<Zxid>) -> Bytes {
         let mut w = Writer::with_capacity(28 + self.path.len());
@@ -64,10 +65,10 @@ impl WatcherEvent {
         w.into_bytes()
     }
 
-    /// Reads the record that follows a header with xid -1, for clients.
+    /// Decodes the notification that follows a reply header with xid -1.
     ///
     /// # Errors
-    /// Bytes that are no such record.
+    /// Fails if the record is malformed or the event type is unknown.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         let number = r.i32()?;
         let _state = r.i32()?;

@@ -1,4 +1,4 @@
-//! multi: several writes as one (`MultiOperationRecord`, `MultiResponse`).
+//! Encoding of multi, an atomic batch of writes (`MultiOperationRecord`, `MultiResponse`).
 
 use bytes::Bytes;
 
@@ -10,40 +10,41 @@ use crate::jute::{Reader, Writer};
 
 pub(crate) const TYPE_ERROR: i32 = -1;
 
-/// Why a multi does not decode over which Apache falls before the request has a zxid.
+/// Decode error for a multi that contains a create with a null ACL. Apache rejects such a multi before assigning a
+/// zxid.
 pub const NULL_ACL: DecodeError = DecodeError::Null("ACL in a multi");
 
 /// One operation of a multi.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MultiOp {
-    /// Any create; the form is the one that its flags ask for.
+    /// A create, create2, createContainer or createTTL operation.
     Create {
-        /// The arguments.
+        /// Path, data, ACL, flags and TTL of the new znode.
         create: CreateRequest,
-        /// In which of the four forms.
+        /// The create opcode, normalized according to the create flags.
         op: CreateOp,
     },
-    /// delete.
+    /// Deletes a znode.
     Delete {
-        /// Path of the node.
+        /// Path of the znode to delete.
         path: String,
-        /// -1 for any.
+        /// Expected data version; -1 matches any.
         version: i32,
     },
-    /// setData.
+    /// Replaces the data of a znode.
     SetData {
-        /// Path of the node.
+        /// Path of the znode to update.
         path: String,
-        /// `None` is null.
+        /// The new data; `None` is null on the wire.
         data: Option<Bytes>,
-        /// -1 for any.
+        /// Expected data version; -1 matches any.
         version: i32,
     },
-    /// check.
+    /// Fails the multi unless a znode exists with the expected version.
     Check {
-        /// Path of the node.
+        /// Path of the znode to check.
         path: String,
-        /// -1 for any.
+        /// Expected data version; -1 matches any.
         version: i32,
     },
 }
@@ -62,17 +63,17 @@ impl MultiOp {
 /// Outcome of one operation of a multi.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MultiResult {
-    /// create: the final path.
+    /// Result of create: the path, including any sequence number.
     Create(String),
-    /// create2: the final path and the Stat.
+    /// Result of create2: the path, including any sequence number, and the `Stat`.
     Create2(String, Stat),
-    /// delete.
+    /// Result of a successful delete.
     Delete,
-    /// setData: the new Stat.
+    /// Result of setData: the znode's new `Stat`.
     SetData(Stat),
-    /// check.
+    /// Result of a successful version check.
     Check,
-    /// Any entry of a failed multi; 0 for the entries before the one that failed.
+    /// Error code of an operation in a failed multi; 0 for the operations before the one that failed.
     Error(i32),
 }
 
@@ -82,8 +83,8 @@ pub(crate) fn header(w: &mut Writer, kind: i32, done: bool, err: i32) {
     w.i32(err);
 }
 
-/// Reads entries up to the end of the list; `read` gets the number in an entry's header and takes the
-/// rest of it.
+/// Decodes multi entries until a header has its `done` flag set. `read` receives each entry's type number and decodes
+/// its body.
 pub(crate) fn decode_entries<T>(
     r: &mut Reader,
     mut read: impl FnMut(i32, &mut Reader) -> Result<T, DecodeError>,
@@ -101,7 +102,7 @@ pub(crate) fn decode_entries<T>(
 }
 
 pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError> {
-    // What Apache finds only when the whole list is read: null paths, and reads without a write.
+    // Apache reports null paths and all-read lists only after decoding the whole list, so defer those errors.
     let mut late = None;
     let mut first_is_read = None;
     let ops = decode_entries(r, |kind, r| {
@@ -152,9 +153,10 @@ pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError
     late.map_or_else(|| Ok(ops.into_iter().flatten().collect()), Err)
 }
 
-/// Inside a multi the flags decide the form where they ask for a container; else the operation's number
-/// does, but createTTL without a time to live becomes a create. A flag that the form does not have fails
-/// the whole multi, and in createTTL only that operation (`MultiOperationRecord`, `Op.create`).
+/// Decodes a create inside a multi and normalizes its opcode as Apache does (`MultiOperationRecord`, `Op.create`).
+///
+/// The container flag always selects createContainer, and createTTL with non-TTL flags becomes a plain create. Invalid
+/// flags fail the decoding of the whole multi, except in createTTL, where only that operation fails later.
 fn decode_create(sent: CreateOp, path: String, r: &mut Reader) -> Result<MultiOp, DecodeError> {
     let mut create = CreateRequest::decode_behind_path(path, sent, r)?;
     if sent != CreateOp::Ttl && (0..=6).contains(&create.flags) && create.acl.is_none() {
@@ -165,7 +167,7 @@ fn decode_create(sent: CreateOp, path: String, r: &mut Reader) -> Result<MultiOp
         0..=3 if sent == CreateOp::Ttl => CreateOp::Create,
         0..=3 => sent,
         _ if sent == CreateOp::Ttl => sent,
-        // 5 and 6 among them: there is no time to live in the record.
+        // This includes the TTL flags 5 and 6, because only a createTTL record has a TTL field.
         flags => return Err(DecodeError::Invalid(format!("create flags {flags}"))),
     };
     if op != CreateOp::Ttl {
@@ -224,10 +226,10 @@ pub(crate) fn encode_results(results: &[MultiResult], w: &mut Writer) {
     header(w, -1, true, -1);
 }
 
-/// Reads the results of a multi, for clients.
+/// Decodes the results in a multi reply.
 ///
 /// # Errors
-/// Bytes that are no such record.
+/// Fails if an entry is malformed or has an unknown type.
 pub fn decode_results(r: &mut Reader) -> Result<Vec<MultiResult>, DecodeError> {
     decode_entries(r, |kind, r| {
         Ok(match kind {

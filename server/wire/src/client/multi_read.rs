@@ -1,4 +1,4 @@
-//! multiRead: several reads in one frame (`MultiOperationRecord` of read operations).
+//! Encoding of multiRead, a batch of reads in one request (a `MultiOperationRecord` of read operations).
 
 use bytes::Bytes;
 
@@ -8,29 +8,29 @@ use crate::data::Stat;
 use crate::error::DecodeError;
 use crate::jute::{Reader, Writer};
 
-/// One operation of a multiRead. The watch flag of its record is not looked at.
+/// One operation of a multiRead. The watch flag in its wire record is ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadOp {
-    /// getData.
+    /// Reads the data and `Stat` of a znode.
     GetData {
-        /// Path of the node.
+        /// Path of the znode to read.
         path: String,
     },
-    /// getChildren.
+    /// Lists the children of a znode.
     GetChildren {
-        /// Path of the node.
+        /// Path of the parent znode.
         path: String,
     },
 }
 
-/// Outcome of one operation of a multiRead; they fail independently.
+/// Outcome of one operation of a multiRead. Each operation succeeds or fails independently.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadResult {
-    /// getData.
+    /// Result of getData: the znode's data and `Stat`.
     Data(Option<Bytes>, Stat),
-    /// getChildren.
+    /// Result of getChildren: the child names.
     Children(Vec<String>),
-    /// The code of the failure.
+    /// Error code of a failed read.
     Error(i32),
 }
 
@@ -86,10 +86,10 @@ pub(crate) fn encode_results(results: &[ReadResult], w: &mut Writer) {
     header(w, -1, true, -1);
 }
 
-/// Reads the results of a multiRead, for clients.
+/// Decodes the results in a multiRead reply.
 ///
 /// # Errors
-/// Bytes that are no such record.
+/// Fails if an entry is malformed or has an unknown type.
 pub fn decode_results(r: &mut Reader) -> Result<Vec<ReadResult>, DecodeError> {
     decode_entries(r, |kind, r| {
         Ok(match kind {

@@ -1,31 +1,31 @@
-//! The operation numbers of the client protocol (`ZooDefs.OpCode`).
+//! Opcodes of the client protocol (`ZooDefs.OpCode`).
 
 macro_rules! opcodes {
     ($($(#[$doc:meta])* $name:ident = $number:literal, $short:literal;)*) => {
-        /// A client operation.
+        /// The operation type in a request header.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum OpCode { $($(#[$doc])* $name,)* }
 
         impl OpCode {
-            /// The operation with this number; `None` when there is none that a client may send.
+            /// Converts a wire number to an opcode; `None` if the number is unknown.
             #[must_use]
             pub fn from_wire(number: i32) -> Option<Self> {
                 match number { $($number => Some(Self::$name),)* _ => None }
             }
 
-            /// Its number.
+            /// Returns the number that represents this opcode on the wire.
             #[must_use]
             pub fn to_wire(self) -> i32 {
                 match self { $(Self::$name => $number,)* }
             }
 
-            /// Its name as Apache's `ZooDefs.OpCode` and the methods of clients have it, from a capital on.
+            /// Returns the operation's name in upper camel case, such as `GetData`.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)* }
             }
 
-            /// Its name as metrics and the `cons` command show it.
+            /// Returns the abbreviated name used in metrics and by the `cons` command, such as `GETD`.
             #[must_use]
             pub fn short_name(self) -> &'static str {
                 match self { $(Self::$name => $short,)* }
@@ -35,75 +35,75 @@ macro_rules! opcodes {
 }
 
 opcodes! {
-    /// Create; replies with the path.
+    /// Creates a znode and returns its path.
     Create = 1, "CREA";
-    /// Delete.
+    /// Deletes a znode.
     Delete = 2, "DELE";
-    /// Stat of a node that may be absent.
+    /// Returns the `Stat` of a znode, if it exists.
     Exists = 3, "EXIS";
-    /// Data and Stat.
+    /// Returns the data and `Stat` of a znode.
     GetData = 4, "GETD";
-    /// Replace the data.
+    /// Replaces the data of a znode.
     SetData = 5, "SETD";
-    /// ACL and Stat.
+    /// Returns the ACL and `Stat` of a znode.
     GetAcl = 6, "GETA";
-    /// Replace the ACL.
+    /// Replaces the ACL of a znode.
     SetAcl = 7, "SETA";
-    /// Names of the children.
+    /// Returns the child names of a znode.
     GetChildren = 8, "GETC";
-    /// Catch up with the leader.
+    /// Waits until the server has caught up with the leader.
     Sync = 9, "SYNC";
-    /// Keep the session.
+    /// Keeps the session alive.
     Ping = 11, "PING";
-    /// Names of the children, and Stat.
+    /// Returns the child names and `Stat` of a znode.
     GetChildren2 = 12, "GETC";
-    /// Version check, only inside multi.
+    /// Checks the version of a znode; valid only inside a multi.
     Check = 13, "CHEC";
-    /// All or nothing.
+    /// Executes several writes atomically.
     Multi = 14, "MULT";
-    /// Create; replies with path and Stat.
+    /// Creates a znode and returns its path and `Stat`.
     Create2 = 15, "CREA";
-    /// Change of membership.
+    /// Changes the ensemble membership.
     Reconfig = 16, "RECO";
-    /// Is a watch set.
+    /// Checks whether a watch is registered on a path.
     CheckWatches = 17, "CHKW";
-    /// Remove watches.
+    /// Removes watches from a path.
     RemoveWatches = 18, "REMW";
-    /// Create a container node.
+    /// Creates a container znode.
     CreateContainer = 19, "CREA";
-    /// Deletion of a container; never a client's.
+    /// Deletes an empty container znode; issued only by servers.
     DeleteContainer = 20, "DELE";
-    /// Create a node with a time to live.
+    /// Creates a znode with a time to live.
     CreateTtl = 21, "CREA";
-    /// Several reads.
+    /// Executes several reads in one request.
     MultiRead = 22, "MLTR";
-    /// Add an identity.
+    /// Adds credentials to the connection.
     Auth = 100, "AUTH";
-    /// Re-register watches after a reconnect.
+    /// Re-registers one-shot watches after a reconnect.
     SetWatches = 101, "SETW";
-    /// SASL token.
+    /// Carries one token of a SASL exchange.
     Sasl = 102, "SASL";
-    /// Own ephemerals.
+    /// Lists the session's ephemeral znodes.
     GetEphemerals = 103, "GETE";
-    /// Number of descendants.
+    /// Returns the number of descendants of a znode.
     GetAllChildrenNumber = 104, "GETACN";
-    /// Re-register watches of all kinds.
+    /// Re-registers one-shot and persistent watches after a reconnect.
     SetWatches2 = 105, "STW2";
-    /// Persistent watch.
+    /// Registers a persistent watch.
     AddWatch = 106, "ADDW";
-    /// Identities of the connection.
+    /// Returns the authenticated identities of the connection.
     WhoAmI = 107, "HOMI";
-    /// Writes of a restore, for the superuser. Apache does not have it.
+    /// Applies writes that restore znodes from a backup. A Quorate extension that only the superuser may send.
     Restore = 0x5152, "REST";
-    /// Begin of a session, implied by the connect request; forwarded between servers.
+    /// Creates a session. Clients send a connect request instead; a learner forwards this opcode to the leader.
     CreateSession = -10, "SESS";
-    /// End the session.
+    /// Closes the session.
     CloseSession = -11, "CLOS";
 }
 
 impl OpCode {
-    /// Whether it changes the tree: such a request becomes a transaction. The beginning and the end
-    /// of a session are transactions too, but no writes.
+    /// Whether the operation writes to the data tree and therefore becomes a transaction. Creating and closing a
+    /// session are also transactions, but do not count as writes.
     #[must_use]
     pub fn is_write(self) -> bool {
         match self {

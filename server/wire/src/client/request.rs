@@ -1,4 +1,4 @@
-//! Every request body that this server answers, decoded once, at the edge.
+//! Typed request bodies for every client operation that the server implements.
 
 use bytes::Bytes;
 
@@ -11,23 +11,23 @@ use crate::ids::{Xid, Zxid};
 use crate::jute::{Reader, Writer};
 use crate::txn::TxnBody;
 
-/// `RequestHeader`: the client's number and the operation.
+/// The header that precedes every request body after the handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Echoed in the reply.
+    /// Client-assigned request id, echoed in the reply.
     pub xid: Xid,
-    /// The operation's number, known or not.
+    /// The raw opcode, which may be unknown to this server.
     pub op: i32,
 }
 
 impl RequestHeader {
-    /// Length on the wire, bytes.
+    /// Encoded length of a request header in bytes.
     pub const LEN: usize = 8;
 
-    /// Splits a frame into header and body.
+    /// Splits a request frame into its decoded header and its raw body.
     ///
     /// # Errors
-    /// Fewer than eight bytes.
+    /// Fails if the frame is shorter than eight bytes.
     pub fn split(frame: Bytes) -> Result<(Self, Bytes), DecodeError> {
         let mut r = Reader::unlimited(frame);
         let header = Self {
@@ -38,21 +38,21 @@ impl RequestHeader {
     }
 }
 
-/// Which of the four create operations.
+/// The four opcodes that create a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CreateOp {
-    /// create: replies with the path only.
+    /// create, whose reply has only the path.
     Create,
-    /// create2: replies with path and Stat, as the two below do.
+    /// create2, whose reply has the path and the `Stat`.
     Create2,
-    /// createContainer.
+    /// createContainer, whose reply has the path and the `Stat`.
     Container,
-    /// createTTL, the only one whose record carries a time to live.
+    /// createTTL, the only create whose request has a time to live. Its reply has the path and the `Stat`.
     Ttl,
 }
 
 impl CreateOp {
-    /// The operation of the client protocol.
+    /// Returns the corresponding [`OpCode`].
     #[must_use]
     pub fn op(self) -> OpCode {
         match self {
@@ -63,208 +63,208 @@ impl CreateOp {
         }
     }
 
-    /// Whether the reply carries the Stat.
+    /// Whether the reply includes the new znode's `Stat`.
     #[must_use]
     pub fn replies_with_stat(self) -> bool {
         self != Self::Create
     }
 }
 
-/// What a record without a time to live stands for.
+/// Value of [`CreateRequest::ttl_ms`] for requests that have no TTL field.
 pub const NO_TTL: i64 = -1;
 
-/// The arguments of a create in any of its forms (`CreateRequest`, `CreateTTLRequest`).
+/// The arguments of any of the four create operations (`CreateRequest`, `CreateTTLRequest`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateRequest {
-    /// Wanted path; a sequence number may be appended.
+    /// Requested path. For a sequential znode, the server appends a number.
     pub path: String,
-    /// `None` is null.
+    /// Initial data of the znode; `None` is null on the wire.
     pub data: Option<Bytes>,
-    /// `None` is null.
+    /// ACL of the new znode; `None` is null on the wire.
     pub acl: Option<Vec<Acl>>,
-    /// 0 persistent, 1 ephemeral, 2 and 3 the same with a sequence number, 4 container, 5 and 6
-    /// persistent with a time to live.
+    /// Apache's `CreateMode` flag: 0 persistent, 1 ephemeral, 2 persistent sequential, 3 ephemeral sequential, 4
+    /// container, 5 TTL, 6 sequential TTL.
     pub flags: i32,
-    /// Time to live, ms, as createTTL sends it; [`NO_TTL`] in the other forms.
+    /// Time to live in ms for createTTL; [`NO_TTL`] for the other create operations.
     pub ttl_ms: i64,
 }
 
-/// A request body.
+/// The decoded body of a client request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// Any create.
+    /// A create, create2, createContainer or createTTL request.
     Create {
-        /// The arguments.
+        /// Path, data, ACL, flags and TTL of the new znode.
         create: CreateRequest,
-        /// In which of the four forms.
+        /// The create opcode that the client used.
         op: CreateOp,
     },
-    /// delete.
+    /// Deletes a znode.
     Delete {
-        /// Path of the node.
+        /// Path of the znode to delete.
         path: String,
-        /// -1 for any.
+        /// Expected data version; -1 matches any.
         version: i32,
     },
-    /// exists.
+    /// Reads the `Stat` of a znode, if it exists.
     Exists {
-        /// Path of the node.
+        /// Path of the znode to look up.
         path: String,
-        /// Set a watch.
+        /// Whether to set a one-shot watch, even if the znode does not exist.
         watch: bool,
     },
-    /// getData.
+    /// Reads the data and `Stat` of a znode.
     GetData {
-        /// Path of the node.
+        /// Path of the znode to read.
         path: String,
-        /// Set a watch.
+        /// Whether to set a one-shot data watch.
         watch: bool,
     },
-    /// setData.
+    /// Replaces the data of a znode.
     SetData {
-        /// What; a null path is an empty one here, as both are refused alike.
+        /// Path of the znode to update. A null path decodes as empty, because both are rejected with the same error.
         path: String,
-        /// `None` is null.
+        /// The new data; `None` is null on the wire.
         data: Option<Bytes>,
-        /// -1 for any.
+        /// Expected data version; -1 matches any.
         version: i32,
     },
-    /// getACL.
+    /// Reads the ACL and `Stat` of a znode.
     GetAcl {
-        /// Path of the node.
+        /// Path of the znode whose ACL is read.
         path: String,
     },
-    /// getChildren.
+    /// Lists the children of a znode.
     GetChildren {
-        /// Path of the node.
+        /// Path of the parent znode.
         path: String,
-        /// Set a watch.
+        /// Whether to set a one-shot child watch.
         watch: bool,
     },
-    /// getChildren2.
+    /// Lists the children of a znode and also returns its `Stat`.
     GetChildren2 {
-        /// Path of the node.
+        /// Path of the parent znode.
         path: String,
-        /// Set a watch.
+        /// Whether to set a one-shot child watch.
         watch: bool,
     },
-    /// sync.
+    /// Waits until the server has caught up with the leader.
     Sync {
-        /// Echoed, never looked up.
+        /// A path that the server echoes in the reply and otherwise ignores.
         path: Option<String>,
     },
-    /// multi.
+    /// An atomic batch of writes.
     Multi(Vec<MultiOp>),
-    /// multiRead.
+    /// A batch of reads that succeed or fail independently.
     MultiRead(Vec<ReadOp>),
-    /// setWatches and setWatches2.
+    /// Re-registers watches after a reconnect (setWatches or setWatches2).
     SetWatches(CarriedWatches),
-    /// setACL.
+    /// Replaces the ACL of a znode.
     SetAcl {
-        /// What; a null path is an empty one here, as both are refused alike.
+        /// Path of the znode to update. A null path decodes as empty, because both are rejected with the same error.
         path: String,
-        /// `None` is null.
+        /// The new ACL; `None` is null on the wire.
         acl: Option<Vec<Acl>>,
-        /// Wanted aversion, -1 for any.
+        /// Expected ACL version (`aversion`); -1 matches any.
         version: i32,
     },
-    /// reconfig.
+    /// Changes the ensemble membership.
     Reconfig(ReconfigRequest),
-    /// Writes of a restore, in the form of the transaction that they are to become.
+    /// Writes that restore znodes from a backup, already in the form of a transaction body (a Quorate extension).
     Restore(TxnBody),
-    /// checkWatches.
+    /// Checks whether the connection has a watch on a path.
     CheckWatches {
-        /// Path of the node.
+        /// The watched path to check.
         path: String,
-        /// `Watcher.WatcherType`: 1 to 5; others are for the server to refuse.
+        /// Raw `Watcher.WatcherType` to check for. The server rejects values outside 1 to 5.
         kind: i32,
     },
-    /// removeWatches.
+    /// Removes the connection's watches from a path.
     RemoveWatches {
-        /// Path of the node.
+        /// The path to stop watching.
         path: String,
-        /// As in `CheckWatches`.
+        /// Raw `Watcher.WatcherType` to remove. The server rejects values outside 1 to 5.
         kind: i32,
     },
-    /// addWatch.
+    /// Registers a persistent watch.
     AddWatch {
-        /// What, existing or not.
+        /// The path to watch; the znode need not exist.
         path: String,
-        /// 0 persistent, 1 persistent recursive; others are for the server to refuse.
+        /// Raw `AddWatchMode`: 0 persistent, 1 persistent recursive. The server rejects other values.
         mode: i32,
     },
-    /// getEphemerals.
+    /// Lists the session's ephemeral znodes.
     GetEphemerals {
-        /// Prefix of the paths; null and blank mean all.
+        /// Path prefix to filter by; a null or blank prefix matches all paths.
         prefix: Option<String>,
     },
-    /// getAllChildrenNumber.
+    /// Counts the descendants of a znode.
     GetAllChildrenNumber {
-        /// Path of the node.
+        /// Path of the znode whose descendants are counted.
         path: String,
     },
-    /// whoAmI.
+    /// Lists the authenticated identities of the connection.
     WhoAmI,
-    /// auth.
+    /// Adds credentials to the connection.
     Auth {
-        /// `None` is null, which is refused.
+        /// Authentication scheme, such as `digest`. The server rejects null (`None`).
         scheme: Option<String>,
-        /// `None` is null, which is refused.
+        /// Scheme-specific credentials. The server rejects null (`None`).
         auth: Option<Bytes>,
     },
-    /// sasl; a null token does not decode.
+    /// One step of a SASL exchange. A null token is a decode error.
     Sasl {
-        /// The client's token, may be empty.
+        /// The client's SASL token, which may be empty.
         token: Bytes,
     },
-    /// ping.
+    /// Keeps the session alive.
     Ping,
-    /// closeSession.
+    /// Closes the session.
     CloseSession,
 }
 
-/// Watches that a client brings from its last connection (`SetWatches`, `SetWatches2`).
+/// Watches that a client re-registers after a reconnect (`SetWatches`, `SetWatches2`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CarriedWatches {
-    /// The newest state that the client saw.
+    /// The last zxid that the client saw. Watches on znodes changed since then fire immediately.
     pub relative_zxid: Zxid,
-    /// Paths watched by getData.
+    /// Paths with a data watch.
     pub data: Vec<String>,
-    /// Paths watched by exists while absent.
+    /// Paths with an exists watch on a missing znode.
     pub exist: Vec<String>,
-    /// Paths watched by getChildren.
+    /// Paths with a child watch.
     pub child: Vec<String>,
-    /// The lists that only setWatches2 has.
+    /// The persistent watches; present only in setWatches2.
     pub persistent: Option<PersistentWatches>,
-    /// A null list or path stood behind these: what comes before it counts, the rest does not, and
-    /// the answer is an error.
+    /// Whether the request contained a null list or path. The watches before the null are registered, the rest are
+    /// dropped, and the reply is `MarshallingError`.
     pub cut_short: bool,
 }
 
-/// The lists that setWatches2 adds.
+/// The lists of persistent watches in a setWatches2 request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PersistentWatches {
-    /// Paths with a persistent watch.
+    /// Paths with a non-recursive persistent watch.
     pub exact: Vec<String>,
     /// Paths with a persistent recursive watch.
     pub recursive: Vec<String>,
 }
 
-/// A wanted change of membership (`ReconfigRequest`).
+/// A request to change the ensemble membership (Apache's `ReconfigRequest`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReconfigRequest {
-    /// `server.N=..` lines, separated by commas.
+    /// Comma-separated `server.N=..` lines of the servers to add or change.
     pub joining: Option<String>,
-    /// Server ids, separated by commas.
+    /// Comma-separated ids of the servers to remove.
     pub leaving: Option<String>,
-    /// The whole new membership, instead of the two above.
+    /// The complete new membership; an alternative to `joining` and `leaving`.
     pub new_members: Option<String>,
-    /// The config version that the change is conditional on, -1 for any.
+    /// Expected version of the current config; -1 matches any.
     pub from_config: i64,
 }
 
 impl Request {
-    /// The operation.
+    /// Returns the opcode of this request.
     #[must_use]
     pub fn op(&self) -> OpCode {
         match self {
@@ -297,7 +297,7 @@ impl Request {
         }
     }
 
-    /// The node that it is about; `None` where it names none, or more than one.
+    /// Returns the path that the request targets; `None` if it has no path or several.
     #[must_use]
     pub fn path(&self) -> Option<&str> {
         match self {
@@ -331,7 +331,7 @@ impl Request {
         }
     }
 
-    /// A whole frame's content: header and body.
+    /// Encodes the request header and body, without the frame's length prefix.
     #[must_use]
     pub fn encode_with_header(&self, xid: Xid) -> Bytes {
         let mut w = Writer::with_capacity(72);

@@ -1,4 +1,4 @@
-//! Reply header and every reply body that this server sends.
+//! The reply header and the reply body of every client operation.
 
 use bytes::Bytes;
 
@@ -10,29 +10,29 @@ use crate::error::DecodeError;
 use crate::ids::Xid;
 use crate::jute::{Reader, Writer};
 
-/// `ReplyHeader`: whose reply, as of which state, and whether it failed.
+/// The header that precedes every reply and watch notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplyHeader {
-    /// The request's.
+    /// The xid of the request that this reply answers.
     pub xid: Xid,
-    /// The write's transaction, or the state that a read saw; -1 when there is neither.
+    /// Zxid of the write, or the server's last applied zxid for a read; -1 if neither applies.
     pub zxid: i64,
-    /// 0, or the number of an error code.
+    /// The error code, or 0 on success.
     pub err: i32,
 }
 
 impl ReplyHeader {
-    /// Writes the record.
+    /// Appends the encoded reply header to `w`.
     pub fn encode(&self, w: &mut Writer) {
         w.i32(self.xid.0);
         w.i64(self.zxid);
         w.i32(self.err);
     }
 
-    /// Reads the record, for clients.
+    /// Decodes a reply header.
     ///
     /// # Errors
-    /// Fewer than 16 bytes.
+    /// Fails if fewer than 16 bytes remain.
     pub fn decode(r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             xid: Xid(r.i32()?),
@@ -42,52 +42,52 @@ impl ReplyHeader {
     }
 }
 
-/// One identity of a connection as whoAmI shows it.
+/// One authenticated identity in a whoAmI reply.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientInfo {
-    /// Scheme of the identity.
+    /// Authentication scheme, such as `digest` or `ip`.
     pub scheme: String,
-    /// The name, without what proves it.
+    /// The user name, without any password hash.
     pub user: String,
 }
 
 /// The body of a successful reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// delete, ping, setWatches, checkWatches, removeWatches, auth, closeSession.
+    /// No body: the reply to delete, ping, setWatches, checkWatches, removeWatches, auth and closeSession.
     Empty,
-    /// create: the final path.
+    /// Reply to create: the path, including any sequence number.
     Path(String),
-    /// create2, createContainer, createTTL.
+    /// Reply to create2, createContainer and createTTL.
     PathStat(String, Stat),
-    /// exists, setData, setACL.
+    /// Reply to exists, setData and setACL.
     Stat(Stat),
-    /// getData, reconfig.
+    /// Reply to getData and reconfig.
     Data(Option<Bytes>, Stat),
-    /// getACL.
+    /// Reply to getACL.
     Acl(Vec<Acl>, Stat),
-    /// getChildren, getEphemerals.
+    /// Reply to getChildren (child names) and getEphemerals (full paths).
     Children(Vec<String>),
-    /// getChildren2.
+    /// Reply to getChildren2.
     ChildrenStat(Vec<String>, Stat),
-    /// sync: the path as it came.
+    /// Reply to sync, which echoes the request's path.
     Sync(Option<String>),
-    /// multi, whether it succeeded or not.
+    /// Reply to multi, also when the multi failed: one result per operation.
     Multi(Vec<MultiResult>),
-    /// multiRead.
+    /// Reply to multiRead: one result per operation.
     MultiRead(Vec<ReadResult>),
-    /// addWatch: an error code of 0 in the body.
+    /// Reply to addWatch, whose body is the error code 0.
     WatchAdded,
-    /// getAllChildrenNumber.
+    /// Reply to getAllChildrenNumber: the number of descendants.
     Total(i32),
-    /// whoAmI.
+    /// Reply to whoAmI: the connection's authenticated identities.
     WhoAmI(Vec<ClientInfo>),
-    /// sasl: the server's token.
+    /// Reply to a SASL request: the server's token.
     Token(Option<Bytes>),
 }
 
 impl Response {
-    /// Writes header and body.
+    /// Encodes a successful reply with its header, without the frame's length prefix.
     #[must_use]
     pub fn encode(&self, xid: Xid, zxid: i64) -> Bytes {
         let data_len = if let Self::Data(Some(data), _) = self {
@@ -95,7 +95,7 @@ impl Response {
         } else {
             0
         };
-        // Header, length of the data and Stat.
+        // 88 bytes cover the reply header (16), the data length (4) and a `Stat` (68).
         let mut w = Writer::with_capacity(88 + data_len);
         ReplyHeader { xid, zxid, err: 0 }.encode(&mut w);
         match self {
@@ -137,10 +137,10 @@ impl Response {
         w.into_bytes()
     }
 
-    /// Reads the body of a successful reply to operation `op`, for clients.
+    /// Decodes the body of a successful reply to a request with opcode `op`.
     ///
     /// # Errors
-    /// Bytes that are no such record.
+    /// Fails if the body is malformed.
     pub fn decode(op: OpCode, r: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match op {
             OpCode::Create => Self::Path(r.string_required("path")?),
@@ -194,7 +194,7 @@ fn names(r: &mut Reader) -> Result<Vec<String>, DecodeError> {
     Ok(names.unwrap_or_default())
 }
 
-/// A refused SASL exchange: the error, and a null token behind it.
+/// Encodes the reply to a failed SASL exchange: an error header followed by a null token.
 #[must_use]
 pub fn encode_sasl_refusal(xid: Xid, err: i32) -> Bytes {
     let mut w = Writer::with_capacity(20);
@@ -203,7 +203,7 @@ pub fn encode_sasl_refusal(xid: Xid, err: i32) -> Bytes {
     w.into_bytes()
 }
 
-/// A multiRead that does not decode: the error, and a bare end of the list behind it.
+/// Encodes the reply to an undecodable multiRead: an error header followed by an empty result list.
 #[must_use]
 pub fn encode_multi_read_refusal(xid: Xid, zxid: i64, err: i32) -> Bytes {
     let mut w = Writer::with_capacity(25);
@@ -212,7 +212,7 @@ pub fn encode_multi_read_refusal(xid: Xid, zxid: i64, err: i32) -> Bytes {
     w.into_bytes()
 }
 
-/// A reply that is a header only, with an error in it.
+/// Encodes an error reply, which has a header but no body.
 #[must_use]
 pub fn encode_error(xid: Xid, zxid: i64, err: i32) -> Bytes {
     let mut w = Writer::with_capacity(16);

@@ -1,4 +1,4 @@
-//! Checked reads of jute fields: lengths, nulls and limits (`BinaryInputArchive`).
+//! Decodes jute fields with checks for lengths, nulls and size limits (`BinaryInputArchive`).
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads from `input`; a string or buffer of more than `field_len_max` bytes is refused.
+    /// Creates a reader that rejects any string or buffer longer than `field_len_max` bytes.
     #[must_use]
     pub fn new(input: Bytes, field_len_max: usize) -> Self {
         Self {
@@ -21,20 +21,20 @@ impl Reader {
         }
     }
 
-    /// Reads from `input`, bounded by its own length only: for bytes that passed a limit already.
+    /// Creates a reader without a field size limit, for input whose total size has already been checked.
     #[must_use]
     pub fn unlimited(input: Bytes) -> Self {
         let len = input.len();
         Self::new(input, len)
     }
 
-    /// Bytes not read yet.
+    /// Returns the number of unread bytes.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// Takes all that is left.
+    /// Consumes the reader and returns the unread bytes.
     #[must_use]
     pub fn into_rest(self) -> Bytes {
         self.rest
@@ -55,10 +55,10 @@ impl Reader {
         Ok(head)
     }
 
-    /// Reads one raw byte.
+    /// Reads one byte.
     ///
     /// # Errors
-    /// When the input is used up.
+    /// Fails at the end of the input.
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         Ok(u8::from_be_bytes(self.array()?))
     }
@@ -66,36 +66,36 @@ impl Reader {
     /// Reads a boolean; any non-zero byte is true, as in Java.
     ///
     /// # Errors
-    /// When the input is used up.
+    /// Fails at the end of the input.
     pub fn bool(&mut self) -> Result<bool, DecodeError> {
         Ok(self.u8()? != 0)
     }
 
-    /// Reads an `int`.
+    /// Reads a jute `int`.
     ///
     /// # Errors
-    /// When the input is used up.
+    /// Fails if fewer than four bytes remain.
     pub fn i32(&mut self) -> Result<i32, DecodeError> {
         Ok(i32::from_be_bytes(self.array()?))
     }
 
-    /// Reads a `long`.
+    /// Reads a jute `long`.
     ///
     /// # Errors
-    /// When the input is used up.
+    /// Fails if fewer than eight bytes remain.
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
         Ok(i64::from_be_bytes(self.array()?))
     }
 
-    /// Reads a `buffer`; `None` is null.
+    /// Reads a jute `buffer`; returns `None` for null.
     ///
     /// # Errors
-    /// A length below -1, above the limit, or past the end of the input.
+    /// Fails if the length is below -1, exceeds the field size limit, or extends past the end of the input.
     pub fn buffer(&mut self) -> Result<Option<Bytes>, DecodeError> {
         self.field_len()?.map(|len| self.take(len)).transpose()
     }
 
-    /// Reads the length of a buffer or string; `None` is null.
+    /// Reads and validates the length prefix of a buffer or string; returns `None` for null (-1).
     fn field_len(&mut self) -> Result<Option<usize>, DecodeError> {
         let len = self.i32()?;
         if len == -1 {
@@ -108,10 +108,10 @@ impl Reader {
             .ok_or(DecodeError::UnreasonableLength(i64::from(len)))
     }
 
-    /// Reads a `ustring`; `None` is null. Malformed UTF-8 becomes U+FFFD, as in Java.
+    /// Reads a jute `ustring`; returns `None` for null. Malformed UTF-8 becomes U+FFFD, as in Java.
     ///
     /// # Errors
-    /// As [`Reader::buffer`].
+    /// Fails if the length is invalid or the input is truncated.
     pub fn string(&mut self) -> Result<Option<String>, DecodeError> {
         let Some(len) = self.field_len()? else {
             return Ok(None);
@@ -121,20 +121,20 @@ impl Reader {
         Ok(Some(text))
     }
 
-    /// Reads a `ustring` that must not be null.
+    /// Reads a jute `ustring` that must not be null.
     ///
     /// # Errors
-    /// As [`Reader::buffer`], and [`DecodeError::Null`] naming `what`.
+    /// Fails if the length is invalid or the input is truncated, and with [`DecodeError::Null`] naming `what` for null.
     pub fn string_required(&mut self, what: &'static str) -> Result<String, DecodeError> {
         self.string()?.ok_or(DecodeError::Null(what))
     }
 
-    /// Reads a vector; `None` is null, any other negative count is an empty one, as in Java.
+    /// Reads a jute vector. As in Java, a count of -1 is null (`None`) and any other negative count is an empty vector.
     ///
-    /// The count is not trusted: room is reserved only as elements are really there.
+    /// The count is untrusted, so memory is allocated only as elements are decoded.
     ///
     /// # Errors
-    /// Whatever `element` returns.
+    /// Fails if the count is missing or `element` fails.
     pub fn vector<T>(
         &mut self,
         mut element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
@@ -152,14 +152,14 @@ impl Reader {
     }
 }
 
-/// Decodes UTF-8 as Java does: each malformed sequence becomes one U+FFFD. An encoded surrogate is
-/// one such sequence there, where the standard library sees a malformed one in each of its bytes.
+/// Decodes UTF-8 as Java does, replacing each malformed sequence with one U+FFFD. Java treats an encoded surrogate as a
+/// single malformed sequence, whereas Rust's standard library reports one per byte.
 fn text(raw: &[u8]) -> String {
     if let Ok(text) = std::str::from_utf8(raw) {
         return text.to_owned();
     }
     let mut out = String::with_capacity(raw.len());
-    // How many bytes of a surrogate were seen, if the last ones were of one.
+    // Number of bytes consumed so far of a possible encoded surrogate; 0 outside of one.
     let mut surrogate = 0;
     for chunk in raw.utf8_chunks() {
         if !chunk.valid().is_empty() {

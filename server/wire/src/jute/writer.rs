@@ -1,4 +1,4 @@
-//! The mirror image of the reader (`BinaryOutputArchive`).
+//! Encodes jute fields (`BinaryOutputArchive`).
 
 use bytes::Bytes;
 
@@ -9,13 +9,13 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// An empty writer.
+    /// Creates an empty writer.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An empty writer with room for `n` bytes.
+    /// Creates an empty writer with capacity for `n` bytes.
     #[must_use]
     pub fn with_capacity(n: usize) -> Self {
         Self {
@@ -23,7 +23,7 @@ impl Writer {
         }
     }
 
-    /// A writer that appends to `out`.
+    /// Creates a writer that appends to the existing content of `out`.
     pub(crate) fn behind(out: Vec<u8>) -> Self {
         Self { out }
     }
@@ -32,19 +32,19 @@ impl Writer {
         self.out
     }
 
-    /// Bytes written so far.
+    /// Returns the number of bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {
         self.out.len()
     }
 
-    /// Whether nothing was written yet.
+    /// Whether no bytes have been written.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.out.is_empty()
     }
 
-    /// Ends writing.
+    /// Consumes the writer and returns the encoded bytes.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         self.out.into()
@@ -55,33 +55,33 @@ impl Writer {
         self.out.push(u8::from(v));
     }
 
-    /// Writes an `int`.
+    /// Writes a jute `int`.
     #[inline]
     pub fn i32(&mut self, v: i32) {
         self.raw(&v.to_be_bytes());
     }
 
-    /// Writes a `long`.
+    /// Writes a jute `long`.
     #[inline]
     pub fn i64(&mut self, v: i64) {
         self.raw(&v.to_be_bytes());
     }
 
-    /// Writes bytes without a length.
+    /// Writes bytes without a length prefix.
     #[inline]
     pub fn raw(&mut self, v: &[u8]) {
         self.out.extend_from_slice(v);
     }
 
-    /// Writes a length or count.
+    /// Writes a length prefix or an element count.
     ///
     /// # Panics
-    /// Above 2 GiB, which no caller can reach: every input is limited far below.
+    /// Panics if `n` exceeds `i32::MAX`. All input size limits are far below that.
     pub fn count(&mut self, n: usize) {
         self.i32(i32::try_from(n).expect("a length within the limits of the input"));
     }
 
-    /// Writes a `buffer`; `None` is null.
+    /// Writes a jute `buffer`; `None` is written as null (length -1).
     pub fn buffer(&mut self, v: Option<&[u8]>) {
         match v {
             None => self.i32(-1),
@@ -92,18 +92,17 @@ impl Writer {
         }
     }
 
-    /// Writes a `ustring`.
+    /// Writes a jute `ustring`.
     pub fn string(&mut self, v: &str) {
         self.buffer(Some(v.as_bytes()));
     }
 
-    /// Writes a `ustring` that may be null.
+    /// Writes a jute `ustring`; `None` is written as null (length -1).
     pub fn string_or_null(&mut self, v: Option<&str>) {
         self.buffer(v.map(str::as_bytes));
     }
 
-    /// Writes a `ustring` as Java spells it: a character above U+FFFF as two surrogates of three
-    /// bytes each.
+    /// Writes a jute `ustring` in CESU-8, as Apache does: a character above U+FFFF becomes two three-byte surrogates.
     pub fn java_string(&mut self, v: &str) {
         if v.chars().all(|c| c <= '\u{ffff}') {
             return self.string(v);
@@ -124,7 +123,7 @@ impl Writer {
         self.buffer(Some(&out));
     }
 
-    /// Writes a vector of ustrings.
+    /// Writes a jute vector of strings.
     pub fn strings<S: AsRef<str>>(&mut self, v: &[S]) {
         self.count(v.len());
         for s in v {

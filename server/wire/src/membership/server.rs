@@ -1,23 +1,23 @@
-//! One `server.N=` line (`QuorumPeer.QuorumServer`).
+//! Parses and formats one `server.N=` line (`QuorumPeer.QuorumServer`).
 //!
-//! Read as generously as Apache does: separators at the end count for nothing, and neither do letter case of the
-//! role and blanks. What it refuses, a missing port for one, is refused here, with what to write instead.
+//! The parser is as lenient as Apache's: it ignores trailing separators, surrounding whitespace and the case of the
+//! role. It rejects what Apache rejects, such as a missing port, with an error that suggests a fix.
 
 use crate::error::DecodeError;
 
-/// Whether a member votes.
+/// The role of an ensemble member: voter or observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Voter.
+    /// A member that votes in elections and acknowledges proposals.
     Participant,
-    /// Learner without a vote.
+    /// A member that replicates the data but does not vote.
     Observer,
 }
 
-/// A host name or address and a port.
+/// A host name or IP address with a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPort {
-    /// Name, IPv4, or IPv6 without brackets.
+    /// Host name, IPv4 address, or IPv6 address without brackets.
     pub host: String,
     /// TCP port.
     pub port: u16,
@@ -33,42 +33,43 @@ impl std::fmt::Display for HostPort {
     }
 }
 
-/// Addresses that one server can have; Apache has no bound, and some tell them all as soon as they connect.
+/// Maximum number of addresses per server, in a `server.N=` line or announced on an election connection. Apache has no
+/// such limit.
 pub const ADDRESSES_MAX: usize = 16;
 
-/// Where a server can be reached by the others.
+/// A host with the quorum and election ports on which other servers reach a member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    /// As in [`HostPort`].
+    /// Host name, IPv4 address, or IPv6 address without brackets.
     pub host: String,
-    /// Leader <-> learner.
+    /// Port on which the server, as leader, accepts followers and observers.
     pub quorum_port: u16,
-    /// Election.
+    /// Port for leader election messages.
     pub election_port: u16,
 }
 
-/// One `server.N=` line.
+/// The addresses and role of one member, as given by its `server.N=` line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerSpec {
     /// Host of the quorum and election ports.
     pub host: String,
-    /// Leader <-> learner.
+    /// Port on which the server, as leader, accepts followers and observers.
     pub quorum_port: u16,
-    /// Election.
+    /// Port for leader election messages.
     pub election_port: u16,
-    /// Further addresses of the same server; sorted, as Apache writes them.
+    /// Additional addresses of a multi-address server, sorted as Apache writes them.
     pub more: Vec<PeerAddress>,
-    /// Voter or not.
+    /// Whether the server is a voter or an observer.
     pub role: Role,
-    /// Client address, when the line has one.
+    /// Address of the client port, if the `server.N=` line specifies one.
     pub client: Option<HostPort>,
 }
 
 impl ServerSpec {
-    /// Reads the right side of a `server.N=` line.
+    /// Parses the value of a `server.N=` line.
     ///
     /// # Errors
-    /// Text that names what is wrong with it.
+    /// Fails if the value is malformed; the message describes the problem.
     pub fn parse(text: &str) -> Result<Self, DecodeError> {
         let bad = |why: String| DecodeError::Invalid(format!("{text:?}: {why}"));
         let (address, client) = match parts(text, ';').as_slice() {
@@ -123,26 +124,26 @@ impl ServerSpec {
             .collect()
     }
 
-    /// Every place of its quorum port.
+    /// Returns all addresses of the server's quorum port.
     #[must_use]
     pub fn quorum_places(&self) -> Vec<HostPort> {
         self.at(|place| place.quorum_port)
     }
 
-    /// Every place of its election port.
+    /// Returns all addresses of the server's election port.
     #[must_use]
     pub fn election_places(&self) -> Vec<HostPort> {
         self.at(|place| place.election_port)
     }
 
-    /// Every place of another port for its peers.
+    /// Returns each of the server's peer hosts combined with `port`, for example the observer master port.
     #[must_use]
     pub fn places_of(&self, port: u16) -> Vec<HostPort> {
         self.at(|_| port)
     }
 }
 
-/// Splits as Java does: empty parts at the end are none.
+/// Splits like Java's `String.split`, which drops trailing empty parts, and trims each part.
 fn parts(text: &str, separator: char) -> Vec<&str> {
     let mut parts: Vec<&str> = text.split(separator).map(str::trim).collect();
     while parts.last().is_some_and(|part| part.is_empty()) {
@@ -151,7 +152,7 @@ fn parts(text: &str, separator: char) -> Vec<&str> {
     parts
 }
 
-/// Splits at colons outside of the brackets of an IPv6 host, whose brackets are dropped.
+/// Splits `host:port:..` at colons, keeping a bracketed IPv6 host in one piece and removing its brackets.
 fn split_host(text: &str) -> Result<Vec<&str>, String> {
     let Some(rest) = text.strip_prefix('[') else {
         return Ok(parts(text, ':'));
@@ -171,7 +172,8 @@ fn port(text: &str) -> Result<u16, String> {
     port.map_err(|_| format!("{text:?} is not a port; write a number up to 65535"))
 }
 
-/// Brackets let anything through, and it would be read back as something else.
+/// Validates a host. A bracketed host could otherwise contain separators or whitespace, and would parse differently
+/// after being written back.
 fn host(text: &str) -> Result<&str, String> {
     let unnameable = |c: char| c.is_whitespace() || c.is_control() || r"\,=|[]".contains(c);
     if text.is_empty() {
@@ -183,7 +185,7 @@ fn host(text: &str) -> Result<&str, String> {
     Ok(text)
 }
 
-/// `host:quorumPort:electionPort[:role]`.
+/// Parses `host:quorumPort:electionPort[:role]`.
 fn of_peers(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
     let (name, quorum, election, role) = match split_host(text)?.as_slice() {
         [name, quorum, election] => (*name, *quorum, *election, None),
@@ -217,7 +219,7 @@ fn of_peers(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
     Ok((place, role))
 }
 
-/// `[host:]clientPort`.
+/// Parses `[host:]clientPort`. The host defaults to `0.0.0.0`.
 fn of_clients(text: &str) -> Result<HostPort, String> {
     let (name, number) = match split_host(text)?.as_slice() {
         [number] => ("0.0.0.0", *number),
@@ -251,7 +253,7 @@ impl std::fmt::Display for ServerSpec {
 mod tests {
     use super::*;
 
-    /// Lines that Apache 3.9 takes, and what it writes for them.
+    /// Each case is a line that Apache 3.9 accepts, and the normalized form that Apache writes for it.
     #[test]
     fn lines_are_read_as_generously_as_by_apache() {
         for (line, written) in [
@@ -273,7 +275,7 @@ mod tests {
                 "zk:2888:3888:participant;0.0.0.0:2181",
             ),
             ("[::1]:2888:3888:", "[::1]:2888:3888:participant"),
-            // Several addresses are written in the order of their hosts, and the role once.
+            // Multiple addresses are written sorted by host, with the role only once at the end.
             (
                 "b:1:2|a:3:4:observer|[::1]:5:6|a:3:4|;7",
                 "[::1]:5:6|a:3:4|b:1:2:observer;0.0.0.0:7",

@@ -1,4 +1,4 @@
-//! What our servers say to each other when their trees differ.
+//! Packets with which Quorate servers compare data tree digests after a mismatch, to find the server that diverged.
 
 use bytes::Bytes;
 
@@ -6,21 +6,22 @@ use crate::error::DecodeError;
 use crate::ids::Zxid;
 use crate::jute::{Reader, Writer};
 
-/// A step of the comparison. Apache's servers ignore all of them.
+/// A step of the digest comparison between the leader and its learners. Apache servers ignore these packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
-    /// Learner to leader: a transaction left another tree here than it says.
+    /// Learner to leader: after applying a transaction, the learner's tree digest differs from the one in the
+    /// transaction.
     Differs,
-    /// Leader to learner: say what your tree is.
+    /// Leader to learner: requests the learner's current tree digest.
     Ask,
-    /// Learner to leader.
+    /// Learner to leader: reports the learner's current tree digest.
     Digest {
-        /// The last transaction that was applied.
+        /// The last zxid that the learner has applied.
         zxid: Zxid,
-        /// Digest of the tree after it.
+        /// Digest of the learner's data tree at `zxid`.
         digest: u64,
     },
-    /// Leader to learner: a quorum has the leader's tree, and this learner another one.
+    /// Leader to learner: a quorum agrees with the leader's digest, so this learner's tree has diverged.
     Outvoted,
 }
 

@@ -1,18 +1,18 @@
-//! What our servers say to each other at short intervals, so that the loss of one is noticed soon.
+//! Heartbeats that Quorate servers exchange at short intervals for fast failure detection.
 
 use bytes::Bytes;
 
 use crate::error::DecodeError;
 use crate::jute::{Reader, Writer};
 
-/// A sign of life. Apache's servers do not know it, and hear none.
+/// A heartbeat between the leader and a learner. A Quorate extension that is never sent to Apache servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// From a leader: a number that grows. From a learner: the last one that it heard.
+    /// An increasing number chosen by the leader. A learner echoes the last value that it received.
     pub stamp: u64,
-    /// The next one comes within this time, ms, if all is well.
+    /// Maximum time in ms until the sender's next heartbeat, in normal operation.
     pub interval_ms: u32,
-    /// Whoever hears nothing for this long gives up, ms.
+    /// Time in ms without heartbeats after which the peer is considered failed.
     pub timeout_ms: u32,
 }
 

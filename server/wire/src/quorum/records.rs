@@ -1,4 +1,4 @@
-//! Records in packets between leader and learner.
+//! Payload records of the packets between the leader and its learners.
 
 use bytes::Bytes;
 
@@ -10,57 +10,61 @@ use crate::jute::{Reader, Writer};
 /// Protocol version in FOLLOWERINFO, OBSERVERINFO and LEADERINFO.
 pub const PROTOCOL_VERSION: i32 = 0x1_0000;
 
-/// A learner introduces itself (`LearnerInfo`).
+/// The payload of FOLLOWERINFO and OBSERVERINFO (Apache's `LearnerInfo`), with Quorate's extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LearnerInfo {
-    /// Highest epoch that it promised to follow.
+    /// The learner's `acceptedEpoch`: the highest epoch that it has promised to follow.
     pub accepted_epoch: Epoch,
-    /// Id of the server.
+    /// The learner's server id.
     pub sid: Sid,
-    /// Version of its committed config.
+    /// Version of the learner's committed config.
     pub config_version: i64,
-    /// Whether it understands [`super::Packet::Transfer`]: a blob behind what Apache reads.
+    /// Whether the learner supports [`super::Packet::Transfer`]. Sent as a capability bit after the fields that Apache
+    /// reads.
     pub supports_transfer: bool,
-    /// Whether it understands [`super::Packet::Heartbeat`]; said in the same place.
+    /// Whether the learner supports [`super::Packet::Heartbeat`]. Sent as a capability bit after the fields that Apache
+    /// reads.
     pub heartbeats: bool,
-    /// `None` for Apache's servers and earlier releases, which do not understand [`super::Packet::Sessions`].
+    /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
+    /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
 }
 
-/// The process that runs a learner.
+/// Identifies one run of a learner's process, and reports the epoch of its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Instance {
-    /// Differs at each start, and so between a machine and its clone.
+    /// The instance id. It changes at every start, so it distinguishes a server from its clone.
     pub id: u64,
-    /// Its `currentEpoch`; `None` if it has lost or discarded its data.
+    /// The learner's `currentEpoch`; `None` if the learner has lost or discarded its data.
     pub current_epoch: Option<Epoch>,
 }
 
-/// Marks what a server of ours can do, behind what Apache reads of a record.
+/// Marks the start of Quorate's capability bits, which follow the `LearnerInfo` fields that Apache reads.
 const CAPABILITIES_MAGIC: i32 = 0x5152_5431;
 
-/// It understands [`super::Packet::Transfer`].
+/// Capability bit: the learner supports [`super::Packet::Transfer`].
 const SUPPORTS_TRANSFER: i32 = 1;
 
-/// It understands [`super::Packet::Heartbeat`].
+/// Capability bit: the learner supports [`super::Packet::Heartbeat`].
 const HEARTBEATS: i32 = 2;
 
-/// Leadership transfer; only said to servers that announced to understand it.
+/// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transfer {
-    /// Leader to successor: lead next, if this is the end of your history.
+    /// Leader to successor: offers the leadership, provided that the successor's history ends at this zxid.
     Offer(Zxid),
-    /// Successor to leader: it leads from here on.
+    /// Successor to leader: the successor accepts the offer and becomes the leader.
     Accepted,
-    /// Successor to leader: it will not.
+    /// Successor to leader: the successor declines the leadership.
     Refused,
-    /// Leader to learner: this one leads from here on.
+    /// Leader to learner: follow the given server, which is the new leader.
     Follow(Sid),
-    /// Learner to leader: it is about to stop.
+    /// Learner to leader: the learner is about to shut down.
     Leaves,
-    /// Leader to learner: a quorum follows without it.
+    /// Leader to learner: the learner may shut down, because the leader has a quorum without it.
     MayLeave,
-    /// Leader to a learner without an [`Instance`]: this session has moved to another server.
+    /// Leader to learner: this session has reconnected to another server. Sent only to earlier Quorate releases, which
+    /// announce no [`Instance`].
     Moved(SessionId),
 }
 
@@ -91,24 +95,24 @@ impl Transfer {
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
             7 => Some(Self::Moved(SessionId(sid.0))),
-            // 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
+            // Step 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,
         })
     }
 }
 
-/// A request that a learner forwards for its client, or makes for a session.
+/// A request that a learner sends to the leader, either from a client or generated on behalf of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedRequest {
-    /// The session that it is for.
+    /// The session that the request belongs to.
     pub session: SessionId,
-    /// The client's number; 0 when the server made it.
+    /// The client's request id; 0 if the learner generated the request.
     pub xid: Xid,
-    /// Operation number.
+    /// The request's raw opcode.
     pub op: i32,
-    /// The request record, byte for byte as the client sent it.
+    /// The request body, exactly as the client sent it.
     pub body: Bytes,
-    /// Identities of the connection.
+    /// Authenticated identities of the client connection, for the leader's ACL checks.
     pub auth: Vec<Id>,
 }
 

@@ -1,6 +1,7 @@
-//! Session leases and session moves: packets between Quorate servers.
+//! Packets that Quorate servers exchange about session leases and session moves (reconnects).
 //!
-//! They go only to a learner that announced an [`super::Instance`], and to a leader that has sent one of them.
+//! A leader sends them only to a learner that announced an [`super::Instance`]. A learner sends them only after it has
+//! received one from its leader.
 
 use bytes::Bytes;
 
@@ -9,37 +10,38 @@ use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId};
 use crate::jute::{Reader, Writer};
 
-/// Entries per packet, which keeps a packet below 512 KiB.
+/// Maximum number of session entries per packet, which keeps a packet below 512 KiB.
 pub const SESSIONS_PER_PACKET: usize = 25_000;
 
-/// Orders the reconnects of sessions. The leader that revalidates a session assigns it.
+/// Totally orders session reconnects. Assigned by the leader that revalidates the session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MoveId {
-    /// The epoch of that leader.
+    /// Epoch of the leader that revalidated the session.
     pub epoch: Epoch,
-    /// Counts the reconnects in the epoch.
+    /// Sequence number of the reconnect within the epoch.
     pub counter: u64,
 }
 
-/// A packet about sessions.
+/// A packet about session leases or session moves (reconnects).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionPacket {
-    /// Leader to learner, before LEADERINFO: send your move table.
+    /// Leader to learner, before LEADERINFO: requests the learner's move table (the latest reconnect of each session).
     ReportMoves,
-    /// The latest reconnect of each of these sessions: part of a move table, or a reconnect that just happened.
+    /// The latest reconnect of each listed session: either a chunk of a server's move table, or a new reconnect.
     Moves(Vec<(SessionId, MoveId)>),
-    /// Ends a move table.
+    /// Marks the end of a table of session reconnects that was sent as `Moves` packets.
     MovesEnd {
-        /// The first epoch whose moves the table covers. `None`: it covers no epoch.
+        /// The first epoch from which the table has every session reconnect; `None` if it is complete for no epoch.
         complete_since: Option<Epoch>,
     },
-    /// Leader to learner: the leader stops serving, and the learner has all moves of its epoch.
+    /// Leader to learner: the leader stops serving, and the learner has received every session reconnect of the epoch.
     EpochSealed,
-    /// Learner to leader: touch these sessions, each with a timeout in ms, and confirm the leadership.
+    /// Learner to leader: renews session leases. The leader touches each session (id, timeout in ms) and confirms its
+    /// leadership.
     Renew(Vec<(SessionId, i32)>),
-    /// Leader to learner: the oldest `Renew` is done.
+    /// Leader to learner: the learner's oldest pending `Renew` request has completed.
     Renewed {
-        /// True if each of its sessions is known to have been alive when it was touched.
+        /// Whether every session in the `Renew` request is known to have been alive when the leader touched it.
         all_alive: bool,
     },
 }
@@ -74,7 +76,7 @@ impl SessionPacket {
         w.into_bytes()
     }
 
-    /// Returns `None` for a subtype of a later release.
+    /// Decodes a session packet. Returns `None` for an unknown subtype from a later release.
     pub(super) fn decode(mut r: Reader) -> Result<Option<Self>, DecodeError> {
         Ok(Some(match r.i32()? {
             1 => Self::ReportMoves,

@@ -1,4 +1,4 @@
-//! The layout of every request body (`zookeeper.jute`, module `proto`).
+//! Encodes and decodes request bodies (`zookeeper.jute`, module `proto`).
 
 use bytes::Bytes;
 
@@ -13,10 +13,11 @@ use crate::jute::{Reader, Writer};
 use crate::txn::TxnBody;
 
 impl Request {
-    /// Reads the body of operation `op`; `Ok(None)` when this server does not implement it.
+    /// Decodes the body of a request with opcode `op`. Returns `Ok(None)` if clients may not send that opcode on its
+    /// own.
     ///
     /// # Errors
-    /// A body that does not decode: answered with `MARSHALLINGERROR`.
+    /// Fails if the body is malformed; the server then replies with `MARSHALLINGERROR`.
     #[expect(clippy::too_many_lines, reason = "one arm per operation")]
     pub fn decode(
         op: OpCode,
@@ -107,12 +108,12 @@ impl Request {
             },
             OpCode::Ping => Self::Ping,
             OpCode::CloseSession => Self::CloseSession,
-            // check is an operation of a multi; the other two are the servers' own.
+            // check is valid only inside a multi; deleteContainer and createSession are internal to servers.
             OpCode::Check | OpCode::DeleteContainer | OpCode::CreateSession => return Ok(None),
         }))
     }
 
-    /// Writes the body, as clients do and as a follower forwards it.
+    /// Encodes the request body without its header, as clients send it and followers forward it.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut w = Writer::with_capacity(64);
@@ -188,7 +189,7 @@ impl CreateRequest {
         Self::decode_behind_path(path, op, r)
     }
 
-    /// What comes behind the path.
+    /// Decodes the remaining fields of a create request after its path has been read.
     pub(crate) fn decode_behind_path(
         path: String,
         op: CreateOp,
@@ -279,7 +280,8 @@ fn strings_or_nulls<'a>(list: impl Iterator<Item = Option<&'a str>>, w: &mut Wri
     }
 }
 
-/// Paths up to the first null, if nothing before was null; Apache finds nulls as it comes to them.
+/// Decodes one setWatches path list and drops everything from the request's first null onwards, because Apache
+/// registers watches in order until it reaches a null.
 fn paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, DecodeError> {
     let list = r.vector(Reader::string)?;
     let had_null = *cut_short;
@@ -288,7 +290,8 @@ fn paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, DecodeErro
     Ok(counts.map_while(|path| path).collect())
 }
 
-/// The same where only the list itself must not be null: nobody looks at these paths.
+/// Decodes one list of persistent watches in setWatches2. A null list truncates the request, but null paths are
+/// accepted, because Apache does not inspect these paths.
 fn lasting_paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, DecodeError> {
     let list = r.vector(Reader::string)?;
     let had_null = *cut_short;
@@ -297,8 +300,8 @@ fn lasting_paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, De
     Ok(counts.map(watched).collect())
 }
 
-/// Apache accepts a watch on null, and keeps it apart from one on the empty path. No node is called `null`, so a watch
-/// under that name never fires either.
+/// Maps a null watch path to `"null"`. Apache accepts a watch on null and distinguishes it from one on the empty path.
+/// No znode has the path `null`, so the watch never fires.
 fn watched(path: Option<String>) -> String {
     path.unwrap_or_else(|| "null".to_owned())
 }
