@@ -1,4 +1,4 @@
-//! The agent's side of a backup: each pass uploads what the server has committed since the last.
+//! Writes a backup incrementally: each pass of the agent uploads the transactions committed since the previous pass.
 
 mod audit;
 mod ownership;
@@ -23,48 +23,48 @@ use crate::store::Store;
 use crate::succession::{Refusal, Sample};
 use crate::upload::{Placement, Uploader};
 
-/// The server whose files are backed up, and its agent.
+/// Identifies the server whose files are backed up, and the agent process that reads them.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// `dataDir`.
+    /// The server's `dataDir`.
     pub data_dir: PathBuf,
-    /// `dataLogDir`, if one was given.
+    /// The server's `dataLogDir`, if one was given.
     pub log_dir: Option<PathBuf>,
-    /// The name of the machine or pod.
+    /// The host name of the machine or pod.
     pub host: String,
-    /// Random letters and digits for each process of the agent.
+    /// A random alphanumeric id that is unique to this run of the agent.
     pub process: String,
 }
 
-/// The schedule of a backup.
+/// The schedule, retention period and takeover setting of a backup agent.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// The time between two passes.
+    /// The interval between two passes, each of which uploads the newly committed transactions.
     pub log_every: Duration,
-    /// The time between two snapshots, if there were writes.
+    /// The interval between two snapshots. No snapshot is taken if there were no writes.
     pub snapshot_every: Duration,
-    /// The time between two listings of the store, which find lost and expired objects.
+    /// The interval between two audits, which list the store to find lost and expired objects.
     pub audit_every: Duration,
-    /// How long each moment stays restorable.
+    /// The retention period: how far back a point-in-time restore must be possible.
     pub keep: Duration,
-    /// Whether the ensemble was restored from this backup, and replaces the one that wrote it.
+    /// Whether the ensemble was restored from this backup and replaces the ensemble that wrote it.
     pub after_restore: bool,
 }
 
-/// The server's status before a pass.
+/// The status that the server reported just before a backup pass.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
-    /// The last committed transaction.
+    /// The zxid of the server's last committed transaction.
     pub committed: Zxid,
-    /// When the server was asked. This is the only clock of an [`Archive`].
+    /// The time at which the server was queried. An [`Archive`] has no other source of wall-clock time.
     pub asked_at: Timestamp,
-    /// `quorate.ensembleId`, if it is known.
+    /// The server's `quorate.ensembleId`, if known.
     pub ensemble_id: Option<String>,
-    /// The digest of the tree at `committed`, if it is known.
+    /// The digest of the server's tree at its last committed zxid, if known.
     pub digest: Option<u64>,
 }
 
-/// A backup that is being written. A pass can be cancelled at any point.
+/// The writer of one backup. Its passes are cancellation-safe: the next pass continues the work.
 #[derive(Debug)]
 pub struct Archive {
     journal: Journal,
@@ -73,33 +73,35 @@ pub struct Archive {
     data_dir: PathBuf,
     options: Options,
     writer: Writer,
-    /// The time of the latest pass.
+    /// The time at which the server was queried for the latest pass.
     now: Timestamp,
-    /// Whether this agent has found the folder free since it loaded the journal.
+    /// Whether this agent has acquired the backup folder since it last loaded the journal.
     is_owner: bool,
-    /// False while a write may have reached the journal unnoticed.
+    /// False after a failed or cancelled pass or append, which may have left a record in the store that `journal`
+    /// lacks.
     is_settled: bool,
     audited_at: Option<Timestamp>,
-    /// The paths of objects that are missing or damaged, and have not been replaced.
+    /// The paths of objects that are missing or damaged and have not been replaced yet.
     lost: BTreeSet<String>,
-    /// The paths in `lost` whose content failed a read-back. A listing shows these objects as intact.
+    /// The paths in `lost` whose content failed a read-back. A listing of the store cannot detect this damage.
     damaged: BTreeSet<String>,
     /// The paths in `lost` that cannot be uploaded again from the server's files.
     irreplaceable: BTreeSet<String>,
-    /// Whether the newest state cannot be restored without a new snapshot.
+    /// Whether a new snapshot is needed to make the newest state restorable.
     is_broken: bool,
 }
 
-/// Whether `every` has passed between two times. A clock that went back makes the work due too.
+/// Whether `last` and `now` are at least `every` apart, in either direction, so that a clock set back cannot stall the
+/// work.
 fn is_due(last: Timestamp, now: Timestamp, every: Duration) -> bool {
     now.duration_since(last).unsigned_abs() >= every
 }
 
 impl Archive {
-    /// Reads a backup's metadata, and writes nothing.
+    /// Opens a backup by reading its metadata. Writes nothing.
     ///
     /// # Errors
-    /// The store, or a later format.
+    /// Fails if a request to the store fails, or if the backup has a newer format.
     pub async fn open(
         store: Store,
         keys: Option<Arc<Keys>>,
@@ -133,7 +135,7 @@ impl Archive {
         })
     }
 
-    /// The content of the backup.
+    /// Returns the in-memory index of the backup's snapshots, logs and checkpoints.
     #[must_use]
     pub fn catalog(&self) -> &Catalog {
         &self.journal.catalog
@@ -143,11 +145,11 @@ impl Archive {
         &self.uploader.store
     }
 
-    /// Brings the backup up to `seen`, and then does the maintenance that is due. After success, `seen` is the recovery
-    /// point.
+    /// Uploads all transactions up to `seen.committed`, then does the maintenance that is due. On success, the recovery
+    /// point is `seen.asked_at`.
     ///
     /// # Errors
-    /// Why it is not, or why the maintenance failed. The next pass continues the work.
+    /// Fails if the backup cannot be brought up to date, or if the maintenance fails. The next pass continues the work.
     pub async fn pass(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.store().abort_uploads().await;
         self.admit(seen).await?;
@@ -176,10 +178,11 @@ impl Archive {
         Ok(())
     }
 
-    /// Uploads the last transactions if `seen` is given, and gives up the folder, so that the next agent need not wait.
+    /// Uploads the remaining transactions if `seen` is given, and releases the backup folder so that the next agent can
+    /// take over without waiting.
     ///
     /// # Errors
-    /// As [`Archive::pass`].
+    /// Fails for the same reasons as [`Archive::pass`].
     pub async fn close(mut self, seen: Option<&Observation>) -> Result<(), BackupError> {
         self.store().abort_uploads().await;
         if !self.is_owner {
@@ -196,7 +199,8 @@ impl Archive {
         uploaded
     }
 
-    /// Uploads the logs, unless that needs a snapshot first.
+    /// Uploads the remaining committed transactions at shutdown. Stops at a gap, which only a new snapshot could
+    /// bridge.
     async fn upload_rest(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.admit(seen).await?;
         while let Some(end) = self.catalog().end().filter(|_| self.is_owner)
@@ -207,7 +211,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Uploads all committed transactions; returns whether the last record has the checkpoint.
+    /// Uploads all committed transactions. Returns true if the last journal record already includes this pass's
+    /// checkpoint.
     async fn upload_logs(&mut self, seen: &Observation) -> Result<bool, BackupError> {
         loop {
             let Some(end) = self.catalog().end() else {
@@ -235,7 +240,8 @@ impl Archive {
         tail
     }
 
-    /// Returns whether the batch completes the backup, and its record has the checkpoint.
+    /// Uploads one log object and appends its journal record. Returns true if that brought the backup up to date, in
+    /// which case the record also includes the checkpoint.
     async fn upload_batch(
         &mut self,
         batch: Batch,
@@ -258,8 +264,8 @@ impl Archive {
         Ok(is_complete)
     }
 
-    /// Starts the backup, or continues it after a gap or a restore, with the oldest state from which the server's log
-    /// leads to `seen`.
+    /// Uploads a base snapshot, to start the backup or to continue it after a gap or a restore. `is_anchored` is true
+    /// if the server has the backup's last state.
     async fn begin(&mut self, seen: &Observation, is_anchored: bool) -> Result<(), BackupError> {
         let end = self.catalog().end();
         let sample = Sample::looking_for(self.catalog().marks());
@@ -287,7 +293,8 @@ impl Archive {
         self.upload_snapshot(state, start, history).await
     }
 
-    /// Uploads a snapshot of the backup's last state; false if the server's files do not lead to it.
+    /// Uploads a snapshot of the backup's last state. Returns false if that state cannot be rebuilt from the server's
+    /// files.
     async fn take_snapshot(&mut self) -> Result<bool, BackupError> {
         let Some(end) = self.catalog().end() else {
             return Ok(false);
@@ -337,7 +344,8 @@ impl Archive {
         .await
     }
 
-    /// The history that the backup is in. Format 1 has not named it.
+    /// Returns the history of the newest snapshot, or a new history if the backup is empty or still in format 1, which
+    /// has no history ids.
     fn history(&self) -> History {
         let newest = self.catalog().newest_snapshot().map(|s| &s.history);
         let named = newest.filter(|history| !history.id.is_empty());
@@ -356,7 +364,8 @@ impl Archive {
         keys.map(Keys::recipients).unwrap_or_default()
     }
 
-    /// Whether `version-2` lacks a log after the newest snapshot, so that a copy of it would be stale.
+    /// Whether the last log is newer than the newest snapshot and is stored in `extra/`. A plain copy of `version-2/`
+    /// would then be out of date.
     fn has_displaced_logs(&self) -> bool {
         let catalog = self.catalog();
         let newest = catalog.newest_snapshot().map(|s| s.piece.first_zxid);
@@ -364,8 +373,10 @@ impl Archive {
             .is_some_and(|log| log.piece.is_displaced() && Some(log.piece.last_zxid) > newest)
     }
 
-    /// Whether a snapshot must precede the next checkpoint. One in format 2 also keeps older versions from reading a stale
-    /// state, and one for new keys lets each of them restore the newest state alone.
+    /// Whether a snapshot must be uploaded before the next checkpoint. That is the case if:
+    /// - the newest state cannot be restored, or not from `version-2/` alone;
+    /// - the newest snapshot is in format 1, so that older versions of Quorate would still restore a stale state;
+    /// - the keys have changed, because each key on its own must be able to restore the newest state.
     fn needs_snapshot(&self) -> bool {
         let is_current = |s: &Snapshot| s.record.is_some() && s.recipients == self.recipients();
         self.is_broken
@@ -394,7 +405,8 @@ impl Archive {
     }
 }
 
-/// Replays the server's files up to `seen`, and returns the oldest state of that replay that is after `end`. It blocks.
+/// Replays the server's files up to the committed zxid, and picks the state for a new base snapshot: the first
+/// non-fuzzy state of the replay if it is after the backup's end, otherwise the last state. Blocks.
 fn oldest_state_after(
     dir: &ServerDir,
     end: Option<End>,
@@ -404,7 +416,7 @@ fn oldest_state_after(
     let newest = dir.state_until(seen.committed, sample)?;
     let (first, last) = (newest.first_exact, newest.database.last_applied());
     dir.check_end(last, Some(newest.database.digest()), seen)?;
-    // A second snapshot of a state that has a digest would make no progress.
+    // If the backup's last state already has a digest, another snapshot of that state would make no progress.
     if end.is_some_and(|end| last < end.zxid || last == end.zxid && end.digest.is_some()) {
         return Err(dir.log_behind(last, seen.committed)?);
     }

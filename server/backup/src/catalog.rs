@@ -1,4 +1,5 @@
-//! The content of a backup, folded from its records, and the objects that lead to a state. Pure.
+//! The in-memory index of a backup, built by applying its journal records in order. Also plans which objects to replay
+//! to reach a given state. Does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -13,22 +14,23 @@ use crate::format::{
 };
 use crate::legacy::Converted;
 
-/// The sizes of a backup's objects, by path.
+/// A listing of the store: the size in bytes of each object, by path.
 pub(crate) type Inventory = BTreeMap<String, u64>;
 
-/// The content of a backup.
+/// The in-memory index of a backup's snapshots, logs and checkpoints.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    /// In the order of their zxids.
+    /// Sorted by zxid.
     pub(crate) snapshots: Vec<Snapshot>,
-    /// In the order of their zxids.
+    /// Sorted by zxid.
     pub(crate) logs: Vec<Log>,
-    /// In the order in which they were written.
+    /// In journal order, which is not time order if the agent's clock went back.
     pub(crate) checkpoints: Vec<Checkpoint>,
-    /// Objects that no record describes, in the order of their zxids. Their agent was killed, or their record is lost.
-    /// Their content is committed, but only a replay shows where it ends.
+    /// Data objects that no journal record describes, sorted by zxid. Either the agent was killed before it wrote the
+    /// record, or the record is lost. Their transactions are committed, but their last zxid is unknown until they are
+    /// replayed.
     pub(crate) unrecorded: Vec<Piece>,
-    /// Paths of metadata that is missing or damaged.
+    /// The paths of journal records and manifests that are missing or damaged.
     pub(crate) damaged: Vec<String>,
     pub(crate) retained: Retained,
     pub(crate) writer: Option<Writer>,
@@ -36,17 +38,17 @@ pub struct Catalog {
     pub(crate) proof: Option<Proof>,
 }
 
-/// A snapshot with the logs up to the next one.
+/// A snapshot and the logs that follow it, up to the next snapshot.
 #[derive(Debug, Clone, Copy)]
 pub struct Chain<'a> {
-    /// The snapshot.
+    /// The snapshot at the start of the chain.
     pub snapshot: &'a Snapshot,
-    /// The logs, oldest first.
+    /// The logs after the snapshot, oldest first.
     pub logs: &'a [Log],
 }
 
 impl Chain<'_> {
-    /// Its last transaction.
+    /// Returns the last zxid of the chain's last log, or the snapshot's zxid if there are no logs.
     #[must_use]
     pub fn end(&self) -> Zxid {
         let last = self.logs.last().map(|log| log.piece.last_zxid);
@@ -54,24 +56,24 @@ impl Chain<'_> {
     }
 }
 
-/// The last state of a backup, with the evidence that identifies it in a server's files.
+/// The last state of a backup, with the timestamp and digest by which it can be recognized in a server's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) zxid: Zxid,
-    /// The time of that transaction; `None` if the state is only known from a snapshot.
+    /// The timestamp of the backup's last transaction; `None` if the backup ends with a snapshot that no log reaches.
     pub(crate) time: Option<Timestamp>,
     pub(crate) digest: Option<u64>,
 }
 
-/// The objects that lead to a state.
+/// The snapshot and logs to replay in order to reach a target state.
 #[derive(Debug, Clone)]
 pub(crate) struct Route {
     pub(crate) snapshot: Snapshot,
-    /// Each log with the state that it follows, if a record says so.
+    /// The logs in replay order, each with the zxid that precedes it; `None` for a log without a journal record.
     pub(crate) logs: Vec<(Piece, Option<Zxid>)>,
-    /// The state that must be reached.
+    /// The zxid that the replay must reach.
     pub(crate) target: Zxid,
-    /// Whether the replay continues through all of `logs`.
+    /// Whether the replay continues past `target` to the end of the last log.
     pub(crate) is_open_ended: bool,
 }
 
@@ -111,12 +113,12 @@ impl Catalog {
         }
     }
 
-    /// Manifests must come in the order of their snapshots, and before all records.
+    /// Adds a format 1 manifest. Call this in snapshot order, and before applying any journal record.
     pub(crate) fn apply_legacy(&mut self, manifest: Converted) {
         self.ensemble_id = manifest.ensemble_id;
         self.add_snapshot(manifest.snapshot, None);
         for log in manifest.logs {
-            // A manifest repeats those logs of the previous one that end after its snapshot.
+            // Skip duplicates: a manifest repeats the logs of the previous manifest that end after its own snapshot.
             if self.logs.last().map(|last| last.piece.last_zxid) < Some(log.piece.first_zxid) {
                 self.logs.push(log);
             }
@@ -127,7 +129,7 @@ impl Catalog {
         }
     }
 
-    /// Of two descriptions of one state, the later counts.
+    /// Inserts a snapshot in zxid order. If two snapshots have the same zxid, the one with the later record wins.
     pub(crate) fn add_snapshot(&mut self, mut snapshot: Snapshot, record: Option<u64>) {
         snapshot.record = record;
         let zxid = snapshot.piece.first_zxid;
@@ -190,7 +192,7 @@ impl Catalog {
         logs.chain(self.snapshots.iter().map(|snapshot| &snapshot.piece))
     }
 
-    /// The snapshots with their logs, oldest first.
+    /// Returns each snapshot with its logs, oldest first.
     pub fn chains(&self) -> impl Iterator<Item = Chain<'_>> {
         let logs_until = |s: &Snapshot| {
             let zxid = s.piece.first_zxid;
@@ -204,25 +206,26 @@ impl Catalog {
         })
     }
 
-    /// The newest snapshot.
+    /// Returns the snapshot with the highest zxid, or `None` if the backup is empty.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Snapshot> {
         self.snapshots.last()
     }
 
-    /// The recovery point: when the backup was last complete, and its last transaction then.
+    /// Returns the recovery point: the last time at which the backup had every committed transaction, and its last zxid
+    /// at that time.
     #[must_use]
     pub fn recovery_point(&self) -> Option<(Timestamp, Zxid)> {
         self.checkpoints.last().map(|last| (last.time, last.zxid))
     }
 
-    /// The latest read-back.
+    /// Returns the latest successful read-back (verification by download and replay).
     #[must_use]
     pub fn proof(&self) -> Option<Proof> {
         self.proof
     }
 
-    /// Where the described data ends; `None` if there is none.
+    /// Returns the last state that a recorded snapshot or log reaches, or `None` if the backup is empty.
     pub(crate) fn end(&self) -> Option<End> {
         let of_snapshot = self.snapshots.last().map(|snapshot| End {
             zxid: snapshot.piece.first_zxid,
@@ -241,25 +244,26 @@ impl Catalog {
         }))
     }
 
-    /// The last transaction that any record mentions.
+    /// Returns the highest zxid in the metadata, whether of a snapshot, a log or the last checkpoint.
     pub(crate) fn last_known(&self) -> Option<Zxid> {
         let reported = self.checkpoints.last().map(|last| last.zxid);
         self.end().map(|end| end.zxid).max(reported)
     }
 
-    /// The highest zxid that the backup is known to hold.
+    /// Returns the highest zxid that the backup is known to contain, including objects without a journal record.
     pub(crate) fn highest(&self) -> Option<Zxid> {
         let unrecorded = self.unrecorded.last().map(|piece| piece.first_zxid);
         self.last_known().max(unrecorded)
     }
 
-    /// The latest time of a transaction or snapshot.
+    /// Returns the time of the last logged transaction or of the last snapshot upload, whichever is later.
     pub(crate) fn end_time(&self) -> Option<Timestamp> {
         let of_log = self.logs.last().map(|log| log.time);
         of_log.max(self.snapshots.last().map(|snapshot| snapshot.uploaded))
     }
 
-    /// The known nodes of the newest history. Those from before a fork are in every restored copy, and do not count.
+    /// Returns the known znode fingerprints of the newest history. Znodes created before the last fork are left out,
+    /// because every restored copy has them too.
     pub(crate) fn marks(&self) -> HashSet<Mark> {
         let history = self.snapshots.last().map(|snapshot| &snapshot.history);
         let forked_at = history.map_or(0, |history| history.forked_at.to_wire());
@@ -269,11 +273,11 @@ impl Catalog {
         all.filter(|mark| mark.czxid > forked_at).collect()
     }
 
-    /// The routes to the state after `target`, or to the newest state. The first has the newest snapshot, and the others
-    /// are fallbacks.
+    /// Returns the replay plans that reach the zxid `target`, or the newest state if that is `None`. The first plan
+    /// starts from the newest usable snapshot; the others are fallbacks from older snapshots.
     ///
     /// # Errors
-    /// There is no route.
+    /// Fails if the backup is empty, or if the target is outside the backup or in a gap.
     pub(crate) fn routes(
         &self,
         url: &str,
@@ -293,7 +297,7 @@ impl Catalog {
         Ok(std::iter::once(first).chain(older))
     }
 
-    /// Follows the links from a snapshot.
+    /// Plans a replay from a snapshot to a target zxid by following each log's link to its predecessor.
     pub(crate) fn route(
         &self,
         snapshot: &Snapshot,
@@ -301,7 +305,8 @@ impl Catalog {
         is_open_ended: bool,
     ) -> Result<Route, BackupError> {
         let mut position = snapshot.piece.first_zxid;
-        // After an unrecorded log, `position` is only a lower bound.
+        // After a log without a journal record, `position` is only a lower bound, because the log's last zxid is
+        // unknown.
         let mut is_exact = true;
         let mut logs = Vec::new();
         while is_open_ended || position < target {
@@ -334,7 +339,8 @@ impl Catalog {
         })
     }
 
-    /// Whether a snapshot lies between two epochs. The backup may have continued with it after a gap.
+    /// Whether `last` and `next` are in different epochs with a snapshot or unrecorded object between them. The backup
+    /// may have resumed at that object after a gap.
     fn may_have_gap(&self, last: Zxid, next: Zxid) -> bool {
         let snapshots = self.snapshots.iter().map(|snapshot| &snapshot.piece);
         let mut starts = snapshots.chain(&self.unrecorded).map(|p| p.first_zxid);
@@ -347,7 +353,8 @@ impl Catalog {
         later.find(|piece| file_name(&piece.path).starts_with("log."))
     }
 
-    /// The error for a state after `last`, which no log continues.
+    /// Builds the error for a target after `last` when no log continues from `last`: `Gap` if there is later data,
+    /// otherwise `TooLate`.
     pub(crate) fn missing_after(&self, last: Zxid) -> BackupError {
         let starts = self.pieces().chain(&self.unrecorded).map(|p| p.first_zxid);
         let later = starts.chain(self.last_known()).filter(|zxid| *zxid > last);

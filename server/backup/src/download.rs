@@ -1,4 +1,4 @@
-//! Reads the data objects of a backup, checks them, and replays them. No disk holds a copy.
+//! Downloads a backup's snapshots and logs, verifies their checksums, and replays them, without temporary files.
 
 use std::io::{self, Cursor, Read};
 use std::path::Path;
@@ -21,40 +21,40 @@ use crate::keys::{Keys, SUFFIX};
 use crate::replay::Replay;
 use crate::store::{Download, LOG_LEN_MAX, Store};
 
-/// Logs that are fetched at once.
+/// The maximum number of log objects that are downloaded concurrently.
 const FETCHES: usize = 8;
 
-/// More than the header of an encrypted object has.
+/// The number of bytes to download to be sure of having the whole age header of an encrypted object.
 const HEADER_LEN_MAX: usize = 64 << 10;
 
-/// Receives the progress of a restore.
+/// Receives progress reports while a backup is read.
 pub trait Progress: Send + Sync + std::fmt::Debug {
-    /// The state after `zxid` is to be restored. `reason` explains a choice that is not obvious.
+    /// Reports that the restore target was resolved to `zxid`. `reason` explains a choice that is not obvious.
     fn chosen(&self, _zxid: Zxid, _reason: Option<&str>) {}
-    /// A replay begins that reads so many bytes.
+    /// Reports the start of a download, and its total size in bytes.
     fn start(&self, _bytes: u64) {}
-    /// So many more bytes were read.
+    /// Reports that this many more bytes were downloaded.
     fn advance(&self, _bytes: u64) {}
 }
 
 impl Progress for () {}
 
-/// Read access to a backup.
+/// Downloads, decrypts and verifies the objects of a backup.
 #[derive(Debug, Clone)]
 pub struct Reader {
-    /// Where the backup is.
+    /// The object store folder that holds the backup.
     pub store: Store,
     /// The decryption keys, for an encrypted backup.
     pub keys: Option<Arc<Keys>>,
-    /// The observer of downloads.
+    /// The receiver of download progress reports.
     pub progress: Arc<dyn Progress>,
 }
 
-/// The transactions of a log object.
+/// The transactions of a log object, each decoded and as raw bytes.
 pub(crate) type Records = Vec<(Txn, Bytes)>;
 
 impl Reader {
-    /// A reader without an observer.
+    /// Creates a reader that reports no progress.
     #[must_use]
     pub fn new(store: Store, keys: Option<Arc<Keys>>) -> Self {
         Self {
@@ -64,7 +64,7 @@ impl Reader {
         }
     }
 
-    /// The stored bytes of a log, checked.
+    /// Downloads a log object and verifies its size and checksum. Does not decrypt it.
     pub(crate) async fn fetch(&self, piece: &Piece) -> Result<Bytes, BackupError> {
         let found = self.store.read(&piece.path, LOG_LEN_MAX).await?;
         let stored = found.ok_or_else(|| missing(piece))?;
@@ -78,7 +78,7 @@ impl Reader {
         decode_log(self.keys.as_deref(), &piece.path, stored)
     }
 
-    /// False if the object's header shows that it is encrypted for other keys.
+    /// Returns false only if the object's age header shows that none of the reader's keys can decrypt it.
     pub(crate) async fn has_key_for(&self, piece: &Piece) -> Result<bool, BackupError> {
         let Some(mut download) = self.store.download(&piece.path).await? else {
             return Ok(true);
@@ -94,7 +94,7 @@ impl Reader {
         Ok(!matches!(error, Some(BackupError::Encrypted { .. })))
     }
 
-    /// Fetches logs in the given order, several at once. They stay encoded, which takes less memory.
+    /// Downloads logs concurrently and yields them in the given order. They are not decoded yet, to save memory.
     pub(crate) fn logs(
         &self,
         pieces: Vec<Piece>,
@@ -107,10 +107,12 @@ impl Reader {
         stream::iter(pieces).map(fetch).buffered(FETCHES).boxed()
     }
 
-    /// Replays a route. It blocks, and needs a runtime beside it.
+    /// Downloads and replays the snapshot and logs of a plan. Blocks, so call it from a blocking thread of a Tokio
+    /// runtime.
     ///
     /// # Errors
-    /// [`BackupError::Unreachable`] if a log is at fault; otherwise the snapshot's damage, or the store.
+    /// Fails with [`BackupError::LogUnreadable`] if a log is missing or damaged. Also fails if the snapshot is
+    /// unreadable, a request to the store fails, or the replay does not reach the target with the right digest.
     pub(crate) fn replay(&self, route: &Route) -> Result<Replay, BackupError> {
         let runtime = Handle::current();
         self.progress.start(route.pieces().map(|p| p.size).sum());
@@ -137,7 +139,7 @@ impl Reader {
             let applied = records.and_then(|r| apply(&mut replay, piece, *after, r, limit));
             has_passed = applied.map_err(|error| error.after(reached))?;
         }
-        // The start of an epoch has a zxid without a transaction.
+        // A target with counter 0 is the start of an epoch and has no transaction, so it is enough to have passed it.
         if replay.last() < route.target && !(has_passed && route.target.counter() == 0) {
             return Err(BackupError::NoSuchZxid {
                 zxid: route.target,
@@ -174,7 +176,8 @@ impl Reader {
     }
 }
 
-/// Applies a log up to `limit`; returns whether a record proves that its next transaction is after `limit`.
+/// Applies a log's transactions up to the zxid `limit`. Returns true if the log has a journal record and continues past
+/// `limit`, which proves that no transaction up to `limit` is missing.
 fn apply(
     replay: &mut Replay,
     piece: &Piece,
@@ -195,7 +198,8 @@ fn apply(
         if zxid <= reached {
             continue;
         }
-        // Without a record, only a digest shows that the previous epoch is complete.
+        // If a log without a journal record starts a new epoch, only a digest can show that the previous epoch is
+        // complete.
         let is_proven = after.is_some() || last.next() == Some(zxid) || txn.digest.is_some();
         if !follows(last, zxid) || !is_proven {
             return Err(gap);
@@ -255,7 +259,7 @@ fn check_sum(piece: &Piece, found: &str) -> Result<(), BackupError> {
     }
 }
 
-/// A blocking reader of a download, which compares the checksum at the end.
+/// Adapts an async download to a blocking `Read`, and verifies the SHA-256 checksum at the end of the stream.
 struct Checked {
     runtime: Handle,
     download: Download,

@@ -1,4 +1,4 @@
-//! What can go wrong with a backup.
+//! The error type of this crate, with messages that tell the user what to do.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,295 +9,295 @@ use zk_wire::Zxid;
 
 use crate::succession::Refusal;
 
-/// Why something was not backed up, checked or restored.
+/// An error while writing, verifying or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// Nothing can be made of the address.
+    /// The backup URL is malformed or has an unsupported scheme.
     #[error(
         "{url:?} is no address of a backup: {why}; write for example s3://BUCKET/FOLDER or file:///FOLDER"
     )]
     Address {
-        /// As it was given.
+        /// The URL as the user gave it.
         url: String,
-        /// What is wrong.
+        /// The reason why the URL is invalid.
         why: String,
     },
-    /// The store refused, or did not answer.
+    /// A request to the object store failed or timed out.
     #[error("{url}: {}{}", without_xml(&source.to_string()), remedy(source))]
     Store {
-        /// Address of the store.
+        /// The URL of the backup.
         url: String,
-        /// As it says it.
+        /// The error from the object store client.
         source: object_store::Error,
     },
-    /// A file of the backup is not what was uploaded.
+    /// An object in the backup is corrupt.
     #[error("{name} in the backup is damaged: {why}")]
     Damaged {
-        /// Its name.
+        /// The path of the damaged object.
         name: String,
-        /// In which way.
+        /// A description of the damage.
         why: String,
     },
-    /// A file of the backup is gone.
+    /// An object that the backup needs is missing from the store.
     #[error("{name} is missing in the backup")]
     Missing {
-        /// Its name.
+        /// The path of the missing object.
         name: String,
     },
-    /// There is no backup there.
+    /// The URL contains no backup.
     #[error("{0}: there is no backup here; check the address, and the folder in it")]
     Empty(String),
-    /// A later version has written the backup.
+    /// The backup was written by a newer version of Quorate, in a format that this version cannot read.
     #[error(
         "{name} has the backup format {format}, which is too new for this version of quorate; use a later one"
     )]
     LaterFormat {
-        /// The object.
+        /// The path of the object that has the newer format.
         name: String,
-        /// Its format.
+        /// The format version found in the object.
         format: u32,
     },
-    /// An object appeared that this agent was about to write.
+    /// Another agent created an object that this agent was about to write.
     #[error("{name} was written by another agent in the meantime")]
     Conflict {
-        /// The object.
+        /// The path of the contested object, or the URL of the backup.
         name: String,
     },
-    /// The target is before the oldest state.
+    /// The restore target is before the oldest available state.
     #[error(
         "the backup begins with {first}, and has no earlier state; quorate backup list shows its times"
     )]
     TooEarly {
-        /// The oldest state.
+        /// The zxid of the oldest available state.
         first: Zxid,
     },
-    /// The target is after the newest state.
+    /// The restore target is after the newest available state.
     #[error(
         "the backup is complete up to {last}{}, and not up to the point that you ask for; leave out --at and \
          --zxid to restore all of it",
         at.map_or(String::new(), |at| format!(", at {at}"))
     )]
     TooLate {
-        /// The last transaction.
+        /// The zxid of the last available transaction.
         last: Zxid,
-        /// The recovery point, if there is one.
+        /// The time of the backup's recovery point, if there is one.
         at: Option<Timestamp>,
     },
-    /// The target is in a gap.
+    /// The restore target falls into a range of missing transactions.
     #[error(
         "the transactions between {after} and {until} are missing; choose a point outside of this gap, such as --zxid \
          {after}"
     )]
     Gap {
-        /// The last state before it.
+        /// The last zxid before the gap.
         after: Zxid,
-        /// The first known zxid after it.
+        /// The first known zxid after the gap.
         until: Zxid,
     },
-    /// A time has no single state.
+    /// The requested time does not map to a single state, because a clock was wrong.
     #[error(
         "the time {at} is ambiguous, because a clock was wrong: it can mean the states from {first} to {last}; find \
          the transaction with quorate backup history, and give it as --zxid"
     )]
     AmbiguousTime {
-        /// The time.
+        /// The requested time.
         at: Timestamp,
-        /// The earliest state that it can mean.
+        /// The zxid of the earliest state that the requested time could mean.
         first: Zxid,
-        /// The latest one.
+        /// The zxid of the latest state that the requested time could mean.
         last: Zxid,
     },
-    /// The log does not have the target.
+    /// The log has no transaction with the requested zxid.
     #[error(
         "there is no transaction {zxid}; the last one before it is {before}, which you can give as --zxid"
     )]
     NoSuchZxid {
-        /// The target.
+        /// The requested zxid.
         zxid: Zxid,
-        /// The last transaction that was found before it.
+        /// The last zxid that was found before the requested one.
         before: Zxid,
     },
-    /// A log that the target needs cannot be read.
+    /// A log object that the restore needs is missing or damaged.
     #[error("{source}; the last state before it is {reached}, which you can give as --zxid")]
     Unreachable {
-        /// The fault of the log.
+        /// The error from reading the log object.
         source: Box<Self>,
-        /// The state before that log.
+        /// The zxid of the last restorable state before the unreadable log.
         reached: Zxid,
     },
-    /// A transaction in a server's log may not have been committed.
+    /// The requested transaction is in the server's log, but may never have been committed.
     #[error(
         "{0} may never have been committed, because the server later replaced its data by its leader's; choose a \
          later point, or use the files of another server"
     )]
     Uncommitted(Zxid),
-    /// A snapshot has later changes than the replay has reached.
+    /// The replay ended while the state was still fuzzy: the snapshot contains changes from later transactions.
     #[error(
         "the snapshot has changes up to {until}, so the state at {last} is not exact; choose a later point"
     )]
     Fuzzy {
-        /// The last transaction of the replay.
+        /// The zxid of the last replayed transaction.
         last: Zxid,
-        /// The last one in the snapshot.
+        /// The zxid of the last transaction whose changes the snapshot may contain.
         until: Zxid,
     },
-    /// The backup has no deletion of a node.
+    /// The backup's logs contain no deletion of the znode given to `--before-delete`.
     #[error("the backup has no deletion of {path:?}; see its changes with quorate backup history")]
     NotDeleted {
-        /// The node.
+        /// The path of the znode.
         path: String,
     },
-    /// A recursive delete may have begun before the logs do.
+    /// The recursive delete that `--before-delete` refers to may have started in a gap, or before the oldest log.
     #[error(
         "the deletion of {path:?} may have begun where the backup has no log; the oldest known state with it is \
          {before}, which you can give as --zxid"
     )]
     SweepInGap {
-        /// The node.
+        /// The root of the deleted subtree.
         path: String,
-        /// The state before the first deletion that was found.
+        /// The zxid just before the earliest deletion that was found.
         before: Zxid,
     },
-    /// `--before-delete` with a server's directory.
+    /// `--before-delete` was used with a server's data directory, but works only with a backup.
     #[error(
         "{} is no backup; find the deletion with quorate inspect log, and give the transaction before it as --zxid",
         .0.display()
     )]
     NoHistory(PathBuf),
-    /// Another agent writes there.
+    /// Another live agent is writing to the backup folder.
     #[error(
         "{url} is in use by another agent, {other}; only one may write to a folder: stop that one, or use another folder"
     )]
     OtherAgent {
-        /// Address of the backup.
+        /// The URL of the backup.
         url: String,
-        /// Name of the other one.
+        /// The data directory and host of the other agent.
         other: String,
     },
-    /// The files are not of this ensemble.
+    /// The backup belongs to a different ensemble than the server does.
     #[error("{url} has the backup of another ensemble ({why}); use another folder")]
     OtherEnsemble {
-        /// Address of the backup.
+        /// The URL of the backup.
         url: String,
-        /// The evidence.
+        /// The evidence that the ensembles differ.
         why: Refusal,
     },
-    /// The server has less than the backup.
+    /// The backup has later transactions than the server has committed.
     #[error(
         "the backup has transactions up to {archived}, and the server only up to {committed}: either the server is \
          behind and catches up, or {url} has the backup of another ensemble, such as a restored one; then use another folder"
     )]
     Behind {
-        /// Address of the backup.
+        /// The URL of the backup.
         url: String,
-        /// Last in the backup.
+        /// The last zxid in the backup.
         archived: Zxid,
-        /// Last in the server.
+        /// The last zxid that the server has committed.
         committed: Zxid,
     },
-    /// The server's log lacks committed transactions.
+    /// The server's log files end before the last transaction that the server reports as committed.
     #[error(
         "{}: the log ends at {last}, and the server has committed {committed}; if the server has a dataLogDir, give it \
          as --data-log-dir",
         dir.display()
     )]
     LogBehind {
-        /// Where the log was looked for.
+        /// The log directory that was read.
         dir: PathBuf,
-        /// Its last transaction.
+        /// The zxid of the last transaction in the log files.
         last: Zxid,
-        /// The server's last transaction.
+        /// The last zxid that the server has committed.
         committed: Zxid,
     },
-    /// The server's files give no state.
+    /// The server's data directory has no snapshot from which the committed state can be replayed.
     #[error(
         "{}: no snapshot here leads to the committed state; check that this is the server's dataDir, and run quorate \
          inspect data-dir",
         .0.display()
     )]
     NoSnapshot(PathBuf),
-    /// The agent's keys have nothing in common with the backup's.
+    /// The backup is encrypted, and the agent has none of its keys.
     #[error(
         "{url} is encrypted for {}, and this agent has no such key; give it with --key-file. To rotate it, keep it in \
          the file beside the new key. To stop encrypting, use another folder",
         if recipients.is_empty() { "an earlier key".to_owned() } else { recipients.join(", ") }
     )]
     OtherKey {
-        /// Address of the backup.
+        /// The URL of the backup.
         url: String,
-        /// The backup's public keys, if they are recorded.
+        /// The backup's public keys; empty if they were not recorded.
         recipients: Vec<String>,
     },
-    /// A file with keys or certificates is invalid.
+    /// A key file or CA bundle is unreadable or invalid.
     #[error("{}: {why}", file.display())]
     Key {
-        /// Its file.
+        /// The path of the key file or CA bundle.
         file: PathBuf,
-        /// What is wrong.
+        /// The reason why the file cannot be used.
         why: String,
     },
-    /// The files are encrypted, and there is no key, or another one.
+    /// An object is encrypted, and no matching secret key was given.
     #[error("{name} cannot be decrypted: {why}; give a file with its key as --key-file")]
     Encrypted {
-        /// Its name.
+        /// The path of the encrypted object.
         name: String,
-        /// Why not.
+        /// The reason why decryption failed.
         why: String,
     },
-    /// A point in time of a file that has none.
+    /// A restore target was given for a single snapshot file, which holds only one state.
     #[error("{} is a single snapshot, which has one state only; leave out --at, --zxid and --before-delete", .0.display())]
     OneState(PathBuf),
-    /// A server's directory without its log.
+    /// The server's data directory has no transaction log, and no `dataLogDir` was given.
     #[error(
         "{} has no log, so that newer transactions would be missing; name the directory that has it as --data-log-dir, \
          or this one if the server has none",
         .0.display()
     )]
     NoLog(PathBuf),
-    /// The directory to restore to is not empty.
+    /// The destination directory of a restore already has data.
     #[error("{} has data already; restore into an empty directory", .0.display())]
     Occupied(PathBuf),
-    /// The directory to restore to is the one below `dataDir`.
+    /// The destination of a restore is a `version-2` directory instead of its parent, the `dataDir`.
     #[error(
         "{} is the directory in which a server has its files, and a server would not find a state below it; give its \
          parent, the dataDir, as --to",
         .0.display()
     )]
     VersionDir(PathBuf),
-    /// Zxids are used up.
+    /// The source's epoch is too high for the epoch increase that a restore requires.
     #[error("the epoch {0} is too high to be raised for a restored state")]
     Epochs(u32),
-    /// The state is not what the log says.
+    /// The digest of the replayed tree differs from the recorded digest.
     #[error(
         "the state at {zxid} has the digest {found:#x}, and the log says {expected:#x}: this data differs from the leader's; \
          use the data of another server, or an earlier point"
     )]
     Digest {
-        /// The transaction at which it was found.
+        /// The zxid at which the digests differ.
         zxid: Zxid,
-        /// In the log.
+        /// The digest recorded in the log or for the next snapshot.
         expected: u64,
-        /// Of the tree.
+        /// The digest computed from the replayed tree.
         found: u64,
     },
-    /// A file here.
+    /// Reading or writing a local snapshot, log or epoch file failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A file here.
+    /// An operation on a local file or directory failed.
     #[error("{}: {source}", path.display())]
     File {
-        /// Path of the file or directory.
+        /// The path of the file or directory.
         path: PathBuf,
-        /// As the system says it.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// A thread ended.
+    /// A background task panicked or was cancelled.
     #[error("a task of the backup ended: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
 impl BackupError {
-    /// Whether only a change of the agent's configuration can help.
+    /// Whether retrying is pointless until the agent's configuration changes.
     #[must_use]
     pub fn is_fatal(&self) -> bool {
         matches!(
@@ -328,7 +328,7 @@ impl BackupError {
         matches!(self, Self::Store { .. })
     }
 
-    /// The path of the object that is damaged or missing, if that is the cause.
+    /// Returns the path of the damaged or missing object that caused this error, if any.
     #[must_use]
     pub fn lost_object(&self) -> Option<&str> {
         if let Self::Unreachable { source, .. } = self {
@@ -338,7 +338,7 @@ impl BackupError {
             .filter(|_| !matches!(self, Self::Encrypted { .. }))
     }
 
-    /// The path of the object that cannot be read, if that is the error.
+    /// Returns the object's path if this error says that an object is damaged, missing or cannot be decrypted.
     pub(crate) fn object(&self) -> Option<&str> {
         let (Self::Damaged { name, .. } | Self::Missing { name } | Self::Encrypted { name, .. }) =
             self
@@ -348,7 +348,7 @@ impl BackupError {
         Some(name)
     }
 
-    /// Adds the last restorable state to the error of a lost log.
+    /// Wraps the error of a missing or damaged log with the last restorable zxid. Other errors are returned unchanged.
     pub(crate) fn after(self, reached: Zxid) -> Self {
         match self.lost_object() {
             Some(_) => Self::Unreachable {
@@ -366,12 +366,13 @@ impl BackupError {
         }
     }
 
-    /// As an error of a reader, which [`BackupError::of_io`] takes out again.
+    /// Wraps this error so that it can pass through a `Read` implementation. [`BackupError::from_io`] unwraps it.
     pub(crate) fn into_io(self) -> io::Error {
         io::Error::other(self)
     }
 
-    /// The error that a reader of the file `name` was given, or what it says itself.
+    /// Unwraps a `BackupError` that passed through a `Read` implementation. Any other I/O error is reported as damage
+    /// to the object `name`.
     pub(crate) fn of_io(name: &str, error: io::Error) -> Self {
         let is_own = error.get_ref().is_some_and(|inner| inner.is::<Self>());
         let why = error.to_string();
@@ -382,7 +383,7 @@ impl BackupError {
         }
     }
 
-    /// The error of a parser that read the object `name`.
+    /// Converts an error from parsing the object `name` as a snapshot or log.
     pub(crate) fn of_storage(name: &str, error: StorageError) -> Self {
         if let StorageError::Io { source, .. } = error {
             Self::of_io(name, source)
@@ -394,14 +395,14 @@ impl BackupError {
     }
 }
 
-/// Stores answer with an XML document, which ends the text of the error. Only its code and message are for people.
+/// Reduces the XML document at the end of an object store's error text to its code and message.
 fn without_xml(text: &str) -> String {
     let short = || {
         let (head, document) = text.split_once("<Error>")?;
         let head = head.split_once("<?xml").map_or(head, |(head, _)| head);
         let element = |name: &str| {
             let (_, rest) = document.split_once(&format!("<{name}>"))?;
-            // Azure adds lines with the id and the time of the request.
+            // Stop at the first newline: Azure appends lines with the request id and time.
             rest.split(['<', '\n']).next()
         };
         let (code, message) = (element("Code")?, element("Message")?);
@@ -410,7 +411,7 @@ fn without_xml(text: &str) -> String {
     short().unwrap_or_else(|| text.to_owned())
 }
 
-/// What a person can do about what a store says.
+/// Returns advice to append to an object store's error message, or an empty string.
 fn remedy(error: &object_store::Error) -> &'static str {
     use object_store::Error;
     if matches!(error, Error::PermissionDenied { .. }) {

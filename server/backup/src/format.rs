@@ -1,4 +1,4 @@
-//! The records and object names of backup format 2.
+//! The JSON records and object paths of backup format 2. The crate documentation describes the layout.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -10,20 +10,21 @@ use zk_wire::Zxid;
 use crate::error::BackupError;
 use crate::keys::SUFFIX;
 
-/// The folder of the data, which a server can start from.
+/// The folder for snapshots and logs. It has Apache's layout, so a server can start from a copy of it.
 pub(crate) const FILES: &str = "version-2";
-/// The folder of data whose name in [`FILES`] is taken.
+/// The folder for snapshots and logs that cannot go into [`DATA_FOLDER`], usually because an unusable object has their
+/// name.
 pub(crate) const EXTRA: &str = "extra";
 pub(crate) const MANIFESTS: &str = "manifest";
 pub(crate) const JOURNAL: &str = "journal";
 
-/// The format that this version writes. It reads no later one.
+/// The format version that this code writes, and the newest that it can read.
 pub(crate) const FORMAT: u32 = 2;
 
-/// Records in one index. The journal also expires in such blocks.
+/// The number of journal records in one index object. The journal also expires in blocks of this size.
 pub(crate) const BLOCK: u64 = 256;
 
-/// Serializes a zxid in hexadecimal.
+/// Serializes a zxid as a hexadecimal string.
 pub(crate) mod hex {
     use serde::{Deserialize, Deserializer, Serializer};
     use zk_wire::Zxid;
@@ -40,28 +41,29 @@ pub(crate) mod hex {
     }
 }
 
-/// An object with a snapshot or a log.
+/// The path, size, checksum and zxid range of a stored snapshot or log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Piece {
-    /// Its path below the backup's folder.
+    /// The object's path, relative to the backup folder.
     pub path: String,
-    /// Bytes as stored.
+    /// The size of the stored object in bytes.
     pub size: u64,
-    /// Bytes without encryption.
+    /// The size in bytes before encryption.
     pub plain_size: u64,
-    /// Checksum of the stored bytes; `None` for an object that no record describes.
+    /// The SHA-256 of the stored bytes in hex; `None` for an object that no journal record describes.
     pub sha256: Option<String>,
-    /// The zxid in its name.
+    /// The zxid in the object's name: the first transaction of a log, or the state of a snapshot.
     #[serde(with = "hex")]
     pub first_zxid: Zxid,
-    /// The last transaction in it. For a snapshot this is `first_zxid`, unless format 1 took a fuzzy one from Apache.
+    /// The zxid of the last transaction in the object. For a snapshot this equals `first_zxid`, except for a fuzzy
+    /// Apache snapshot in format 1.
     #[serde(with = "hex")]
     pub last_zxid: Zxid,
 }
 
 impl Piece {
-    /// Its file name in a server's directory, with `.age` if it is encrypted.
+    /// Returns the file name that the object would have in a server's directory, plus `.age` if it is encrypted.
     #[must_use]
     pub fn name(&self) -> &str {
         file_name(&self.path)
@@ -84,121 +86,123 @@ pub(crate) fn file_name(path: &str) -> &str {
     path.rsplit(['/', '_']).next().unwrap_or(path)
 }
 
-/// The zxid in the path of a snapshot or log.
+/// Parses the zxid from the path of a snapshot or log object.
 pub(crate) fn zxid_of(path: &str) -> Option<Zxid> {
     let name = file_name(path);
     zxid_in_name(name.strip_suffix(SUFFIX).unwrap_or(name))
 }
 
-/// How a snapshot relates to the data before it.
+/// The relation of a snapshot to the backup's earlier data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Start {
-    /// The logs before it lead to it.
+    /// The earlier logs reach this snapshot without a gap.
     Continued,
-    /// It is the first, or transactions before it are missing.
+    /// The snapshot is the first in the backup, or some transactions before it are missing.
     Gap,
-    /// It is the first of an ensemble that was restored.
+    /// The snapshot is the first from a restored ensemble, and starts a new history.
     Fork,
 }
 
-/// A sequence of transactions that no restore interrupts.
+/// A line of transactions that no restore interrupts. Each restored ensemble that continues the backup forks a new one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct History {
-    /// Random. Empty in format 1.
+    /// The unique id of the history. Empty in format 1.
     pub id: String,
-    /// The history that this one has replaced.
+    /// The id of the history that this history replaced after a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// Its first state, if it has a parent.
+    /// The zxid of the history's first snapshot if it has a parent, otherwise zero.
     #[serde(with = "hex")]
     pub forked_at: Zxid,
 }
 
-/// The creation of a node. Only servers with a common history have the same one.
+/// The `czxid` and `ctime` of a znode. Two servers have the same pair only if they share a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Mark {
     pub(crate) czxid: i64,
-    /// Milliseconds since 1970.
+    /// The znode's creation time in milliseconds since the Unix epoch.
     pub(crate) ctime: i64,
 }
 
-/// The description of a snapshot.
+/// The journal's metadata for a snapshot object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
-    /// The object.
+    /// The stored object that holds the snapshot.
     pub piece: Piece,
-    /// When the agent made it.
+    /// The time of the pass that uploaded the snapshot, by the agent's clock.
     pub uploaded: Timestamp,
-    /// Its relation to the data before it.
+    /// Whether the snapshot continues the earlier logs, follows a gap, or starts a fork.
     pub start: Start,
-    /// The history that it belongs to.
+    /// The history (line of transactions between restores) that the snapshot belongs to.
     pub history: History,
-    /// The public keys for it and the logs after it. Empty without encryption, and in format 1.
+    /// The age public keys for which the snapshot and the logs after it are encrypted. Empty without encryption, and in
+    /// format 1.
     pub recipients: Vec<String>,
-    /// The digest of its tree; `None` in format 1.
+    /// The digest of the snapshot's tree; `None` in format 1.
     pub(crate) digest: Option<u64>,
-    /// A sample of its nodes.
+    /// A sample of znode fingerprints, used to recognize the same ensemble after a gap.
     pub(crate) marks: Vec<Mark>,
-    /// The number of its record; `None` in format 1.
+    /// The number of the journal record that describes the snapshot; `None` in format 1.
     #[serde(skip)]
     pub(crate) record: Option<u64>,
-    /// When it was last read back.
+    /// The time at which the snapshot was last verified by a read-back.
     #[serde(skip)]
     pub proven: Option<Timestamp>,
 }
 
-/// The description of a log object.
+/// The journal's metadata for a log object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Log {
-    /// The object.
+    /// The stored object that holds the transactions.
     pub piece: Piece,
-    /// The state that its first transaction follows.
+    /// The zxid that directly precedes the log's first transaction. This links the log to the previous log or snapshot.
     #[serde(with = "hex")]
     pub(crate) after: Zxid,
-    /// The lowest time of its transactions. These come from the leader's clock, which can go back.
+    /// The lowest transaction timestamp in the log. Not always the first, because the leader's clock can go back.
     pub(crate) earliest: Timestamp,
-    /// The highest time of its transactions.
+    /// The highest transaction timestamp in the log.
     pub(crate) latest: Timestamp,
-    /// The time of its last transaction.
+    /// The timestamp of the log's last transaction.
     pub time: Timestamp,
-    /// When the agent saw it committed, by the agent's clock; `None` in format 1.
+    /// The time at which the agent saw the log's transactions committed, by the agent's clock; `None` in format 1.
     pub(crate) observed: Option<Timestamp>,
-    /// The digest in its last transaction, if that has one.
+    /// The tree digest carried by the log's last transaction, if any.
     pub(crate) digest: Option<u64>,
-    /// The first persistent node that it creates.
+    /// The fingerprint of the first persistent znode that the log creates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mark: Option<Mark>,
-    /// The number of its record; 0 in format 1.
+    /// The number of the journal record that describes the log; 0 in format 1.
     #[serde(skip)]
     pub(crate) record: u64,
 }
 
-/// The result of reading a snapshot and its logs back.
+/// A successful verification in which a snapshot and its logs were downloaded and replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Proof {
-    /// The snapshot that the replay began with.
+    /// The zxid of the snapshot that the replay started from.
     #[serde(with = "hex")]
     pub(crate) snapshot: Zxid,
-    /// The last transaction that was replayed.
+    /// The zxid of the last transaction that the read-back replayed.
     #[serde(with = "hex")]
     pub zxid: Zxid,
-    /// When the replay began.
+    /// The time at which the read-back started.
     pub at: Timestamp,
 }
 
-/// Where an agent runs. An agent that restarts in the same place need not wait for its predecessor.
+/// The host and data directory of an agent. An agent that restarts at the same location need not wait for its
+/// predecessor to time out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// The name of the machine or pod.
+    /// The host name of the machine or pod.
     pub host: String,
-    /// The data directory.
+    /// The server's data directory.
     pub directory: String,
-    /// `quorate.ensembleId` of the server. Pods of two ensembles can have the same name and directory.
+    /// The server's `quorate.ensembleId`. Needed because pods of two ensembles can have the same name and directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ensemble: Option<String>,
 }
@@ -217,31 +221,31 @@ impl std::fmt::Display for Place {
     }
 }
 
-/// The agent that wrote a record.
+/// The identity of the agent that wrote a journal record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Writer {
     pub(crate) place: Place,
-    /// Random for each process.
+    /// A random id that is unique to one run of the agent.
     pub(crate) process: String,
-    /// The time between its passes.
+    /// The agent's pass interval in milliseconds, from which other agents derive their takeover timeout.
     pub(crate) every_ms: u64,
-    /// Whether this is its last record.
+    /// Whether the agent wrote this record at shutdown, to release the backup folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) ended: bool,
 }
 
-/// Where the backup begins. Anything older has expired, whether or not the store has allowed its deletion.
+/// The oldest snapshot and record that the backup retains. Anything older has expired, even if it could not be deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Retained {
-    /// The oldest snapshot.
+    /// The zxid of the oldest retained snapshot.
     #[serde(with = "hex")]
     pub(crate) zxid: Zxid,
-    /// The oldest record.
+    /// The number of the oldest retained journal record.
     pub(crate) record: u64,
 }
 
-/// The news in a record.
+/// The payload of a journal record: the items that it adds to the catalog. All are optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Entry {
@@ -255,18 +259,18 @@ pub(crate) struct Entry {
     pub(crate) proof: Option<Proof>,
 }
 
-/// At `time` by the agent's clock, the server had committed nothing after `zxid`.
+/// States that at `time`, by the agent's clock, the server had committed nothing after `zxid`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
     pub(crate) time: Timestamp,
     #[serde(with = "hex")]
     pub(crate) zxid: Zxid,
-    /// The number of its record; 0 in format 1.
+    /// The number of the journal record that contains the checkpoint; 0 in format 1.
     #[serde(skip)]
     pub(crate) record: u64,
 }
 
-/// A record of the journal. It is stored as two lines of JSON: its content, and the checksum of that line.
+/// A journal record. It is stored as two lines of JSON: the content, then the SHA-256 of the first line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) format: u32,
@@ -283,10 +287,11 @@ impl Record {
         Ok(format!("{line}\n{}\n", checksum_line(line.as_bytes())).into())
     }
 
-    /// The intact records of an object, each with its bytes.
+    /// Decodes all intact records in a record, index or manifest object, each with its raw bytes. Skips damaged
+    /// records.
     ///
     /// # Errors
-    /// A record of a later format.
+    /// Fails if a record has a newer format.
     pub(crate) fn decode_all(path: &str, raw: &Bytes) -> Result<Vec<(Self, Bytes)>, BackupError> {
         #[derive(Deserialize)]
         struct Version {
@@ -338,24 +343,26 @@ pub(crate) fn record_path(number: u64) -> String {
     format!("{JOURNAL}/{number:016x}.json")
 }
 
-/// The index of the block that begins with this record.
+/// Returns the path of the index object for the block that starts with record `number`.
 pub(crate) fn index_path(number: u64) -> String {
     format!("{JOURNAL}/{number:016x}.index")
 }
 
-/// A reader of format 1 takes this name for one of its manifests. So it refuses the backup, and restores no stale state.
+/// Returns the path of the manifest that copies record `number`. It looks like the path of a format 1 manifest on
+/// purpose: older versions then reject the backup instead of restoring a stale state.
 pub(crate) fn manifest_path(number: u64) -> String {
     format!("{MANIFESTS}/{number:016x}.json")
 }
 
-/// The number in one of these three paths. A manifest of format 1 has none: its name is a zxid without leading zeros.
+/// Parses the record number from the path of a record, index or manifest. Returns `None` for a format 1 manifest, whose
+/// name is a zxid without leading zeros.
 pub(crate) fn number_of(path: &str) -> Option<u64> {
     let (digits, _) = file_name(path).split_once('.')?;
     let is_padded = digits.len() == 16 && digits.starts_with('0');
     u64::from_str_radix(digits, 16).ok().filter(|_| is_padded)
 }
 
-/// A transaction's time. One outside of the calendar becomes the nearest one inside.
+/// Converts a transaction's time in milliseconds since the Unix epoch, clamping it to the range of `Timestamp`.
 pub(crate) fn timestamp(ms: i64) -> Timestamp {
     Timestamp::from_millisecond(ms).unwrap_or(match ms {
         ..0 => Timestamp::MIN,

@@ -1,4 +1,4 @@
-//! Searches the logs of a backup for the changes of a subtree, newest first.
+//! Searches a backup's logs, newest first, for changes to a subtree. Used by `backup history` and `--before-delete`.
 
 use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
@@ -10,38 +10,38 @@ use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::{Log, timestamp};
 
-/// The longest pause between two deletions that count as one recursive delete.
+/// The maximum time between two deletions that still count as part of the same recursive delete.
 const SWEEP_PAUSE_MAX: SignedDuration = SignedDuration::from_secs(60);
 
-/// The kind of a change.
+/// The kind of change that a transaction made to a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// The node was created.
+    /// The znode was created.
     Create,
-    /// Its data was set.
+    /// The znode's data was set.
     SetData,
-    /// Its ACL was set.
+    /// The znode's ACL was set.
     SetAcl,
-    /// It was deleted.
+    /// The znode was deleted.
     Delete,
-    /// It was ephemeral, and its session ended.
+    /// The ephemeral znode was deleted because its session ended.
     SessionEnd,
 }
 
-/// A change of one node.
+/// A change to one znode, found in a backup's logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The transaction.
+    /// The zxid of the transaction that made the change.
     pub zxid: Zxid,
-    /// The state before it.
+    /// The zxid of the preceding transaction. Restoring to it undoes the change.
     pub before: Zxid,
-    /// Its time, by the leader's clock.
+    /// The transaction's timestamp, by the leader's clock.
     pub time: Timestamp,
-    /// The session that made it; 0 for the server itself.
+    /// The session that made the change; 0 if the server itself made it.
     pub session: SessionId,
-    /// Its kind.
+    /// The kind of change.
     pub operation: Operation,
-    /// The node.
+    /// The path of the changed znode.
     pub path: String,
 }
 
@@ -69,7 +69,7 @@ fn operations(body: &TxnBody) -> Vec<(Operation, &str)> {
     }
 }
 
-/// The changes below `root` in one log, newest first.
+/// Returns the changes that one log makes to `root` and its descendants, newest first.
 fn changes_in<'a>(log: &Log, txns: impl Iterator<Item = &'a Txn>, root: &str) -> Vec<Change> {
     let (mut found, mut before) = (Vec::new(), log.after);
     for Txn { header, body, .. } in txns {
@@ -89,7 +89,7 @@ fn changes_in<'a>(log: &Log, txns: impl Iterator<Item = &'a Txn>, root: &str) ->
     found
 }
 
-/// Gives each log's changes to `visit`, newest first, until it returns false.
+/// Downloads the logs, newest first, and passes each log's changes to the subtree to `visit` until that returns false.
 async fn search(
     reader: &Reader,
     logs: &[&Log],
@@ -110,10 +110,10 @@ async fn search(
     Ok(())
 }
 
-/// The newest `limit` changes of `root` and its subtree that are not older than `since`, oldest first.
+/// Returns the newest `limit` changes to `root` and its descendants that are not older than `since`, oldest first.
 ///
 /// # Errors
-/// The store, or a log that cannot be read.
+/// Fails if a request to the store fails, or if a log cannot be read.
 pub async fn changes(
     reader: &Reader,
     catalog: &Catalog,
@@ -138,18 +138,20 @@ pub async fn changes(
     Ok(found)
 }
 
-/// The deletions that ended with that of a subtree's root. Clients delete a subtree in many transactions, leaves first.
+/// A run of deletions that ends with the root of a subtree. Clients delete a subtree in many transactions, leaves
+/// first.
 #[derive(Debug)]
 pub(crate) struct Sweep {
     pub(crate) first: Change,
     pub(crate) nodes: u64,
-    /// Whether the start of the sweep has been found.
+    /// Whether the backward search has found the start of the recursive delete.
     is_closed: bool,
 }
 
 impl Sweep {
-    /// Takes the next older change. The sweep is the deletions of one session, without a long pause or another change
-    /// by that session between them. It cannot have begun before the root was created.
+    /// Extends the recursive delete backwards with the next older change, or marks its start as found. The run consists
+    /// of one session's deletions. It stops at a long pause, at another change by that session, or at the creation of
+    /// the root.
     fn extend(&mut self, change: Change, root: &str) {
         self.close_before(change.time);
         let creates_root = change.operation == Operation::Create && change.path == root;
@@ -169,7 +171,7 @@ impl Sweep {
     }
 }
 
-/// Finds the latest deletion of `root`.
+/// Finds the most recent deletion of a subtree's root, and traces the recursive delete back to its first transaction.
 pub(crate) async fn last_sweep(
     reader: &Reader,
     catalog: &Catalog,
@@ -206,7 +208,8 @@ pub(crate) async fn last_sweep(
     let Some(sweep) = sweep else {
         return Err(BackupError::NotDeleted { path });
     };
-    // The logs end here. A checkpoint with that state shows whether the sweep can have begun earlier.
+    // If the search ran out of logs, the delete may have started earlier. A checkpoint at that zxid, long enough before
+    // the first deletion, rules this out.
     let is_quiet = |time| sweep.first.time.duration_since(time) > SWEEP_PAUSE_MAX;
     let mut at_start = catalog
         .checkpoints

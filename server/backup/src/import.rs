@@ -1,4 +1,4 @@
-//! Reads a state from the directories of a stopped server, or from a single snapshot. All functions here block.
+//! Loads a state from the directories of a stopped server, or from a single snapshot file. All functions here block.
 
 use std::path::Path;
 
@@ -16,8 +16,9 @@ use crate::restore::{Loaded, Target};
 use crate::server_dir::{Boundary, ServerDir, successor};
 use crate::timeline::Cut;
 
-/// Reads a server's directories. Whatever the server would start with is accepted. An earlier state must be proven to
-/// be committed, because an Apache server can keep proposals in its log that never were.
+/// Loads the target state from a server's directories. The state that the server would start with is always accepted.
+/// An earlier state must be proven committed, because an Apache server can keep proposals in its log that were never
+/// committed.
 pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded, BackupError> {
     if !dir.has_log()? {
         return Err(BackupError::NoLog(dir.snapshot_dir()?));
@@ -60,7 +61,7 @@ pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded,
     })
 }
 
-/// Replays as a start of the server would; also returns the snapshot that it began with.
+/// Replays the files as server startup would, up to `limit`. Also returns the zxid of the snapshot that was loaded.
 fn load(dir: &ServerDir, limit: Option<Zxid>) -> Result<(Replay, Zxid), BackupError> {
     let (data, mut sink) = (dir.snapshot_dir()?, Replay::default());
     let oldest = snapshots(&data)?.last().map(|snapshot| snapshot.zxid);
@@ -73,7 +74,7 @@ fn load(dir: &ServerDir, limit: Option<Zxid>) -> Result<(Replay, Zxid), BackupEr
     Ok((sink, found.snapshot.ok_or(BackupError::NoSnapshot(data))?))
 }
 
-/// The last transaction up to `at`, in a log that may have holes. `last` is the server's newest state.
+/// Finds the last transaction at or before `at`, in a log that may have gaps. `last` is the server's newest zxid.
 fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupError> {
     let all = snapshots(&dir.snapshot_dir()?)?;
     let (mut cut, mut reached) = (Cut::default(), Zxid::ZERO);
@@ -108,7 +109,7 @@ fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupE
     }
 }
 
-/// Reads a snapshot file.
+/// Loads the state in a single snapshot file.
 pub(crate) fn from_file(file: &Path, target: &Target) -> Result<Loaded, BackupError> {
     if *target != Target::Newest {
         return Err(BackupError::OneState(file.to_owned()));
@@ -124,7 +125,7 @@ pub(crate) fn from_file(file: &Path, target: &Target) -> Result<Loaded, BackupEr
     })?;
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let of_digest = end.digest.map(|(zxid, _)| zxid);
-    // A fuzzy snapshot without its log has no exact state. It is taken as it is, under its highest zxid.
+    // A fuzzy snapshot has no exact state without its log. Accept it as it is, and label it with its highest zxid.
     let zxid = zxid_in_name(&name).max(end.last_zxid).max(of_digest);
     let zxid = zxid.unwrap_or(highest);
     let mut sink = Replay::default();

@@ -1,4 +1,4 @@
-//! Reads a backup's metadata into a [`Catalog`], and appends records.
+//! The append-only journal of a backup: loads the metadata into a [`Catalog`], and appends records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,42 +14,44 @@ use crate::format::{
 use crate::legacy;
 use crate::store::{Created, Store};
 
-/// Objects that are read at once.
+/// The maximum number of concurrent reads, applied both to journal blocks and to the objects within a block.
 const READS: usize = 8;
 
-/// The longest record or index that is read.
+/// The maximum size in bytes of a record or index object. A larger object counts as damaged.
 const LEN_MAX: u64 = 16 << 20;
 
-/// The most records that are reported as missing.
+/// The maximum number of missing journal records to report.
 const MISSING_MAX: usize = 100;
 
-/// Records by number, each with its bytes.
+/// Journal records by number, each decoded and as raw bytes.
 type Records = BTreeMap<u64, (Record, Bytes)>;
 
-/// The journal of a backup, as far as it was read or written.
+/// This process's view of a backup's journal: the records that it has loaded or appended.
 #[derive(Debug)]
 pub(crate) struct Journal {
     store: Store,
     pub(crate) catalog: Catalog,
-    /// The number of the next record.
+    /// The number of the next record to append.
     pub(crate) next: u64,
-    /// The intact records of the last block, for its index.
+    /// The raw intact records of the last block, by number. They become the block's index object when the next block
+    /// starts.
     block: BTreeMap<u64, Bytes>,
-    /// `agent.json`, while no record follows format 1.
+    /// The content of format 1's `agent.json`, kept until the first format 2 record to detect a live format 1 agent.
     legacy_agent: Option<Bytes>,
 }
 
 impl Catalog {
-    /// Reads the metadata of a backup, and skips what is damaged.
+    /// Reads the metadata of a backup, skipping damaged records.
     ///
     /// # Errors
-    /// The store, or a later format.
+    /// Fails if a request to the store fails, or if the backup has a newer format.
     pub async fn read(store: &Store) -> Result<Self, BackupError> {
         Ok(Journal::load(store).await?.catalog)
     }
 }
 
-/// Lists a backup. The journal comes first: the data of a record that is listed has been written before.
+/// Lists all objects of a backup. The journal is listed first: data is uploaded before its record, so a concurrent pass
+/// cannot make the data of a listed record appear to be missing.
 pub(crate) async fn inventory(store: &Store) -> Result<Inventory, BackupError> {
     let mut all = Inventory::new();
     for folder in [JOURNAL, MANIFESTS, FILES, EXTRA] {
@@ -64,7 +66,7 @@ fn paths_in<'a>(inventory: &'a Inventory, folder: &'a str) -> impl Iterator<Item
         .filter(move |path| path.starts_with(folder))
 }
 
-/// The intact records of these objects.
+/// Reads the intact journal records in the given objects, skipping missing and damaged objects.
 async fn read_records(store: &Store, paths: Vec<String>) -> Result<Records, BackupError> {
     let read = |path: String| async move {
         match store.read(&path, LEN_MAX).await {
@@ -78,7 +80,8 @@ async fn read_records(store: &Store, paths: Vec<String>) -> Result<Records, Back
     Ok(found.map(|(r, raw)| (r.number, (r, raw))).collect())
 }
 
-/// Reads the block that begins with `first`: from its index, and from single records where that is incomplete.
+/// Reads the journal block that starts at record `first` from its index object, and falls back to individual record
+/// objects for any that the index lacks.
 async fn read_block(store: &Store, stored: &Inventory, first: u64) -> Result<Records, BackupError> {
     let index = Some(index_path(first)).filter(|path| stored.contains_key(path));
     let mut records = read_records(store, index.into_iter().collect()).await?;
@@ -118,7 +121,7 @@ impl Journal {
         let Retained { zxid, record } = catalog.retained;
         let is_retained = |path: &String| legacy::zxid_of_manifest(path) >= Some(zxid);
         let missing = (record..next).filter(|number| !read.contains(number));
-        // A manifest follows its record, so the last record may still be without one.
+        // A manifest is written after its journal record, so it is no error if the last record has none yet.
         let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
         let uncopied = numbers.filter(|number| number + 1 < next && !intact.contains(number));
         catalog.damaged = (damaged_legacy.into_iter().filter(is_retained))
@@ -128,7 +131,7 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Returns the paths of damaged manifests.
+    /// Loads the format 1 manifests and `agent.json`. Returns the paths of the damaged manifests.
     async fn load_legacy(&mut self, stored: &Inventory) -> Result<Vec<String>, BackupError> {
         let named = |path| Some((legacy::zxid_of_manifest(path)?, path));
         let paths: BTreeMap<_, &str> = paths_in(stored, MANIFESTS)
@@ -136,7 +139,7 @@ impl Journal {
             .collect();
         let mut damaged = Vec::new();
         for path in paths.into_values() {
-            // Retention may have been faster.
+            // The manifest may have expired and been deleted since the listing.
             if let Some(raw) = self.store.read(path, legacy::MANIFEST_LEN_MAX).await? {
                 match legacy::manifest(path, &raw) {
                     Some(manifest) => self.catalog.apply_legacy(manifest),
@@ -154,7 +157,7 @@ impl Journal {
         Ok(damaged)
     }
 
-    /// Returns the numbers of the intact records.
+    /// Applies all intact journal records to the catalog, and returns their numbers.
     async fn load_records(&mut self, stored: &Inventory) -> Result<BTreeSet<u64>, BackupError> {
         let numbers = paths_in(stored, JOURNAL).filter_map(|path| number_of(path));
         let numbers: BTreeSet<u64> = numbers.collect();
@@ -177,7 +180,8 @@ impl Journal {
         Ok(read)
     }
 
-    /// Whether another agent has written since the journal was loaded, or a write has arrived that seemed to fail.
+    /// Whether the store has metadata that this process has not seen: from another agent, or from an append that
+    /// succeeded although it reported an error.
     pub(crate) async fn has_grown(&self) -> Result<bool, BackupError> {
         if let Some(known) = &self.legacy_agent
             && self.store.read(legacy::AGENT, LEN_MAX).await?.as_ref() != Some(known)
@@ -187,7 +191,7 @@ impl Journal {
         self.store.exists(&record_path(self.next)).await
     }
 
-    /// Whether the last intact record is still stored as it is known here.
+    /// Whether the last known journal record is still in the store, unchanged.
     pub(crate) async fn is_intact(&self) -> Result<bool, BackupError> {
         let Some((number, known)) = self.block.last_key_value() else {
             return Ok(true);
@@ -196,10 +200,11 @@ impl Journal {
         Ok(found.as_ref() == Some(known))
     }
 
-    /// Writes the next record and applies it.
+    /// Appends a record to the journal and applies it to the catalog. A snapshot's record is also copied to a manifest.
     ///
     /// # Errors
-    /// The store, or [`BackupError::Conflict`] if the record exists.
+    /// Fails if a request to the store fails, or with [`BackupError::Conflict`] if another agent has created the
+    /// record.
     pub(crate) async fn append(
         &mut self,
         writer: &Writer,
@@ -212,7 +217,8 @@ impl Journal {
         {
             let index: Vec<u8> = self.block.values().flatten().copied().collect();
             let path = index_path(first - first % BLOCK);
-            // An existing index has the same records, or the reader takes the single ones.
+            // An existing index is fine: it has the same records, or readers fall back to the individual record
+            // objects.
             self.store.create(&path, index.into()).await?;
             self.block.clear();
         }

@@ -1,4 +1,4 @@
-//! Encryption with age, so that anybody can decrypt a backup with `age` alone.
+//! Encrypts backups in the age format, so that the key's owner can also decrypt them with the standard `age` tool.
 
 #![expect(
     deprecated,
@@ -14,13 +14,13 @@ use age::{DecryptError, Decryptor, Encryptor, Identity, Recipient, x25519};
 
 use crate::error::BackupError;
 
-/// Ends the names of encrypted files.
+/// The file name suffix of encrypted objects.
 pub(crate) const SUFFIX: &str = ".age";
 
-/// Longest key file that is read, bytes.
+/// The maximum number of bytes read from a key file.
 const LEN_MAX: u64 = 64 << 10;
 
-/// The secret and public keys of a key file, one on each line. Objects are encrypted for all of them.
+/// The age keys from a key file, which has one secret or public key per line. Objects are encrypted for all of them.
 pub struct Keys {
     file: PathBuf,
     secret: Vec<x25519::Identity>,
@@ -34,10 +34,10 @@ impl std::fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// Reads a file.
+    /// Reads an age key file.
     ///
     /// # Errors
-    /// A file without a key.
+    /// Fails if the file is unreadable, has an invalid line, or contains no key.
     pub fn read(file: &Path) -> Result<Self, BackupError> {
         let failed = |why: String| BackupError::Key {
             file: file.to_owned(),
@@ -72,13 +72,13 @@ impl Keys {
         Ok(keys)
     }
 
-    /// Whether what is encrypted with them can be read with them.
+    /// Whether the key file contains a secret key, and not only public keys.
     #[must_use]
     pub fn can_decrypt(&self) -> bool {
         !self.secret.is_empty()
     }
 
-    /// The public keys, sorted.
+    /// Returns the public keys, sorted and without duplicates.
     pub(crate) fn recipients(&self) -> Vec<String> {
         let all: BTreeSet<String> = self.public.iter().map(ToString::to_string).collect();
         all.into_iter().collect()

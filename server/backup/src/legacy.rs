@@ -1,6 +1,7 @@
-//! Reads the metadata of backup format 1.
+//! Reads the metadata of backup format 1 and converts it to the types of format 2.
 //!
-//! It has one manifest for each snapshot, which lists the logs after it, and `agent.json` with the agent's latest state.
+//! Format 1 has one mutable manifest per snapshot, which lists the logs after that snapshot, and an `agent.json` with
+//! the agent's latest state.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -13,7 +14,7 @@ use crate::format::{
 
 pub(crate) const AGENT: &str = "manifest/agent.json";
 
-/// The longest manifest that is read. That of a quiet ensemble grew by 0.7 MB a day.
+/// The maximum size in bytes of a format 1 manifest. Even a quiet ensemble's manifest grew by 0.7 MB a day.
 pub(crate) const MANIFEST_LEN_MAX: u64 = 1 << 30;
 
 #[derive(Deserialize)]
@@ -28,7 +29,7 @@ struct File {
     #[serde(with = "hex")]
     last_zxid: Zxid,
     earliest: Timestamp,
-    /// Of the last transaction, or when the server wrote the snapshot.
+    /// For a log, the timestamp of its last transaction. For a snapshot, the time at which the server wrote it.
     time: Timestamp,
 }
 
@@ -65,7 +66,7 @@ struct Manifest {
     marks: Vec<Mark>,
 }
 
-/// A manifest in the terms of format 2.
+/// A format 1 manifest, converted to the types of format 2.
 pub(crate) struct Converted {
     pub(crate) ensemble_id: Option<String>,
     pub(crate) snapshot: Snapshot,
@@ -74,14 +75,14 @@ pub(crate) struct Converted {
     pub(crate) proof: Option<Proof>,
 }
 
-/// The snapshot that a manifest's path names.
+/// Parses the snapshot's zxid from the path of a format 1 manifest.
 pub(crate) fn zxid_of_manifest(path: &str) -> Option<Zxid> {
     let digits = file_name(path).strip_suffix(".json")?;
     let zxid = u64::from_str_radix(digits, 16).ok()?;
     (format!("{zxid:x}") == digits).then_some(Zxid::from_u64(zxid))
 }
 
-/// `None` if the manifest is damaged.
+/// Parses and converts a format 1 manifest. Returns `None` if it is damaged.
 pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
     let manifest: Manifest = serde_json::from_slice(raw).ok()?;
     let piece = manifest.snapshot.piece();
@@ -138,7 +139,7 @@ pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
     })
 }
 
-/// The content of `agent.json`; `None` if it is damaged.
+/// Parses format 1's `agent.json` into the agent's identity and last checkpoint. Returns `None` if it is damaged.
 pub(crate) fn agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]

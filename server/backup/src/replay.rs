@@ -1,4 +1,4 @@
-//! Builds a state from a snapshot and transactions, and compares their digests.
+//! Rebuilds a database from a snapshot and transactions, and checks it against the digests in the transactions.
 
 use bytes::Bytes;
 use zk_core::db::{Database, RecoveryBuilder};
@@ -9,33 +9,34 @@ use zk_wire::{Epoch, Zxid};
 
 use crate::error::BackupError;
 
-/// Mismatches that are kept; more of them say nothing new.
+/// The maximum number of digest mismatches to keep. Further ones add no information.
 const MISMATCHES_MAX: usize = 10;
 
-/// Builds a state and compares the digests that transactions carry.
+/// Rebuilds a database from a snapshot and a log, comparing the tree's digest with the digest in each transaction.
 #[derive(Debug, Default)]
 pub struct Replay {
     builder: RecoveryBuilder,
-    /// The last transaction, or the snapshot's name.
+    /// The zxid of the last applied transaction, or the snapshot's zxid if none has been applied.
     last: Zxid,
-    /// The last transaction that the snapshot may contain. Apache's snapshots are fuzzy: they have some after their name.
+    /// The last zxid whose changes the snapshot may contain. Apache's snapshots are fuzzy: they can include changes
+    /// made after the zxid in their file name.
     fuzzy_until: Zxid,
-    /// The first state that was not fuzzy.
+    /// The zxid of the first replayed state that was no longer fuzzy.
     first_exact: Option<Zxid>,
-    /// The mismatch at the last digest, if there was one.
+    /// The zxid, expected digest and actual digest, if the most recent digest comparison failed.
     divergence: Option<(Zxid, u64, u64)>,
-    /// Transactions that were read.
+    /// The number of transactions replayed.
     pub replayed: u64,
-    /// Digests that were compared.
+    /// The number of digests compared.
     pub compared: u64,
-    /// The first wrong ones: where, in the log, of the tree.
+    /// The first few digest mismatches, as (zxid, digest in the log, digest of the tree).
     pub mismatches: Vec<(Zxid, u64, u64)>,
-    /// Time of the last transaction, ms since 1970.
+    /// The timestamp of the last transaction, in milliseconds since the Unix epoch.
     time_ms: Option<i64>,
 }
 
 impl Replay {
-    /// How many nodes there are.
+    /// Returns the number of znodes in the tree built so far.
     #[must_use]
     pub fn node_count(&self) -> u64 {
         self.builder.node_count()
@@ -49,8 +50,8 @@ impl Replay {
         self.first_exact
     }
 
-    /// Checks that the state is that after its last transaction, and that it matches the last digest. An earlier
-    /// mismatch has no effect on it then.
+    /// Checks that the state is no longer fuzzy and matches the most recent digest. Earlier mismatches are ignored,
+    /// because they have left no trace in a tree whose digest matches now.
     pub(crate) fn check(&self) -> Result<(), BackupError> {
         match self.divergence {
             Some((zxid, expected, found)) => Err(BackupError::Digest {
@@ -66,7 +67,8 @@ impl Replay {
         }
     }
 
-    /// The state, and the time of its last transaction in ms since 1970; 0 if only a snapshot was read.
+    /// Returns the database and the time of its last transaction in ms since the Unix epoch (0 if only a snapshot was
+    /// read).
     pub(crate) fn finish(self) -> (Database, i64) {
         let built = self.builder.finish(Epoch(0), Epoch(0));
         (built.database, self.time_ms.unwrap_or(0))
@@ -87,8 +89,8 @@ impl RecoverySink for Replay {
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
-        // Without a digest, as before ZooKeeper 3.6, only the nodes show how far a snapshot reaches. Servers set the zxids
-        // below /zookeeper by themselves.
+        // A snapshot from before ZooKeeper 3.6 has no digest, so only the zxids of its znodes show how fuzzy it is.
+        // Ignore the znodes under /zookeeper, whose zxids the servers set on their own.
         if let SnapshotItem::Node { path, stat, .. } = &item {
             let newest = Zxid::from_wire(stat.czxid.max(stat.mzxid).max(stat.pzxid).max(0));
             if newest.epoch() == self.last.epoch() && !path.starts_with("/zookeeper") {

@@ -1,7 +1,7 @@
-//! Writes a data directory with a state of the past.
+//! Point-in-time restore: writes a data directory that holds an earlier state.
 //!
-//! Its sessions are closed and its epoch is raised: see [`Database::restore_txns`]. The same source gives the same bytes
-//! each time, so that several servers can be given the same state.
+//! All sessions are closed and the epoch is raised; see [`Database::restore_txns`]. The output is deterministic, so
+//! several servers can restore the same state independently.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,71 +24,71 @@ use crate::server_dir::ServerDir;
 use crate::timeline::{Cut, Moment};
 use crate::{history, import};
 
-/// The directory in `version-2` in which the files are written before they are moved into place.
+/// The subdirectory of `version-2` in which restored files are written before they are renamed into place.
 const STAGING: &str = "quorate-restore.tmp";
 
-/// The state that is wanted.
+/// Selects the state to restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// The newest.
+    /// The newest state in the source.
     Newest,
-    /// After this transaction.
+    /// The state just after the transaction with this zxid.
     Zxid(Zxid),
-    /// At this time.
+    /// The state at this time.
     Time(Timestamp),
-    /// Before this node and its subtree were last deleted.
+    /// The state just before the most recent recursive delete of the znode with this path.
     BeforeDelete(String),
 }
 
-/// The source of a restore.
+/// The data that a restore reads: a backup, a server's directories, or a snapshot file.
 #[derive(Debug)]
 pub enum Origin {
-    /// A backup.
+    /// A backup in an object store or a local directory.
     Backup(Reader),
     /// The `dataDir` of a stopped server, and its `dataLogDir` if one was given.
     Server(PathBuf, Option<PathBuf>),
-    /// One snapshot.
+    /// A single snapshot file.
     Snapshot(PathBuf),
 }
 
-/// The result of a restore.
+/// A summary of a completed restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
-    /// The last transaction of the source in it.
+    /// The zxid of the last source transaction that the restored state includes.
     pub through: Zxid,
-    /// The time of that transaction; `None` if only a snapshot was read.
+    /// The timestamp of the last restored source transaction; `None` if only a snapshot was read.
     pub at: Option<Timestamp>,
-    /// The zxid of the restored state.
+    /// The last zxid of the restored state, in its raised epoch.
     pub zxid: Zxid,
-    /// The number of sessions that were closed.
+    /// The number of sessions that the restore closed.
     pub sessions: usize,
-    /// The number of nodes.
+    /// The number of znodes in the restored state.
     pub nodes: u64,
 }
 
-/// A state, and where its source ends.
+/// A state loaded for a restore, with the highest zxid and latest time of its whole source.
 pub(crate) struct Loaded {
     pub(crate) database: Database,
-    /// The time of its last transaction, ms since 1970; 0 if that is unknown.
+    /// The timestamp of the state's last transaction, in ms since the Unix epoch; 0 if unknown.
     pub(crate) time_ms: i64,
-    /// The highest zxid in the source.
+    /// The highest zxid anywhere in the source. The restored epoch must be above its epoch.
     pub(crate) highest: Zxid,
-    /// The latest time in the source, ms since 1970; 0 if that is unknown.
+    /// The latest timestamp anywhere in the source, in ms since the Unix epoch; 0 if unknown.
     pub(crate) end_ms: i64,
 }
 
-/// Whether a server would find data in a data directory.
+/// Whether a server that starts with `dir` as its `dataDir` would find existing data.
 ///
 /// # Errors
-/// The file system.
+/// Fails if the directory cannot be read.
 pub fn has_data(dir: &Path) -> Result<bool, BackupError> {
     Ok(dir_has_data(&dir.join(FILES))?)
 }
 
-/// Restores a state into the data directory `to`. After an interruption, the directory has all of it or no data.
+/// Restores a state into the data directory `to`. If interrupted, the directory has either the whole state or no data.
 ///
 /// # Errors
-/// A state that cannot be restored, damage, or a directory that has data.
+/// Fails if the source lacks the target state or is damaged, or if `to` already has data or cannot be written.
 pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored, BackupError> {
     let resolved = fs::canonicalize(to).unwrap_or_else(|_| to.to_owned());
     if to.ends_with(FILES) || resolved.ends_with(FILES) {
@@ -101,10 +101,10 @@ pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored
     spawn_blocking(move || write(state, &to)).await?
 }
 
-/// Reads a state as it was, with its sessions.
+/// Loads the target state into memory unchanged: its sessions stay open and its epoch is not raised.
 ///
 /// # Errors
-/// A state that cannot be restored, or damage.
+/// Fails if the source lacks the target state or is damaged.
 pub async fn read_state(from: Origin, target: Target) -> Result<Database, BackupError> {
     Ok(read(from, target).await?.database)
 }
@@ -127,7 +127,7 @@ async fn read(from: Origin, target: Target) -> Result<Loaded, BackupError> {
     }
 }
 
-/// Finds the transaction of a target; `None` stands for the newest.
+/// Resolves a restore target to a zxid. Returns `None` if the target is the newest state.
 pub(crate) async fn choose(
     reader: &Reader,
     catalog: &Catalog,
@@ -163,7 +163,7 @@ pub(crate) async fn choose(
     Ok(Some(zxid))
 }
 
-/// Replays from the newest snapshot that can be read. It blocks.
+/// Replays a backup from the newest usable snapshot, falling back to older ones if a snapshot is unreadable. Blocks.
 pub(crate) fn from_backup(
     reader: &Reader,
     catalog: &Catalog,
@@ -197,7 +197,7 @@ pub(crate) fn from_backup(
     Err(first_error.unwrap_or_else(|| BackupError::Empty(url.to_owned())))
 }
 
-/// Closes the sessions, raises the epoch, and writes the state.
+/// Closes all sessions, raises the epoch, and writes the state to the data directory `to`.
 fn write(state: Loaded, to: &Path) -> Result<Restored, BackupError> {
     let Loaded {
         mut database,
@@ -222,7 +222,8 @@ fn write(state: Loaded, to: &Path) -> Result<Restored, BackupError> {
     })
 }
 
-/// Writes the files elsewhere and moves the snapshot last, so that no server starts with a part of them.
+/// Writes the files to a staging directory, then renames them into place. The snapshot goes last, so that a server
+/// never starts from a partial restore.
 fn install(database: &Database, epoch: Epoch, to: &Path) -> Result<(), BackupError> {
     let dir = to.join(FILES);
     let failed = |source| BackupError::File {

@@ -1,4 +1,4 @@
-//! Decides what has expired. Pure.
+//! The retention policy: decides which objects of a backup have expired. Does no I/O.
 
 use std::collections::HashSet;
 
@@ -10,11 +10,12 @@ use crate::format::{
 };
 use crate::legacy;
 
-/// The time between two checkpoints counts for at most this fraction of the window. So neither a clock that jumps nor a
-/// long outage expires all of it.
+/// The time between two checkpoints counts as at most the retention period divided by this number, so that neither a
+/// clock jump nor a long outage expires the whole backup.
 const STEP_DIVISOR: i32 = 4;
 
-/// Where the backup must begin, so that every moment of the last `keep` can be restored from a snapshot that `is_sound`.
+/// Computes the oldest snapshot and journal record to retain, so that every moment of the retention period `keep` can
+/// be restored from a snapshot that passes `is_sound`.
 pub(crate) fn retained(
     catalog: &Catalog,
     keep: SignedDuration,
@@ -43,13 +44,13 @@ pub(crate) fn retained(
     }
 }
 
-/// The stored objects that have expired: manifests, data and the journal, each oldest first. `next` is the number of
-/// the next record.
+/// Returns the paths of the expired manifests, data objects and journal objects, each list oldest first. `next` is the
+/// number of the next journal record.
 pub(crate) fn garbage(catalog: &Catalog, inventory: &Inventory, next: u64) -> [Vec<String>; 3] {
     let Retained { zxid, record } = catalog.retained;
     let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
     let current: HashSet<String> = numbers.map(manifest_path).collect();
-    // A log of format 1 can begin before the oldest snapshot and end after it.
+    // Always keep the oldest log: in format 1, a log can start before the oldest snapshot and end after it.
     let oldest_log = catalog.logs.first().map(|log| &log.piece.path);
     let has_legacy = catalog.snapshots.iter().any(|s| s.record.is_none()) || record == 0;
     let (mut manifests, mut data, mut journal) = (Vec::new(), Vec::new(), Vec::new());

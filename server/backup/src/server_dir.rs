@@ -1,12 +1,13 @@
 //! Reads the files of a running server, and proves that its log continues a backup.
 //!
-//! Within an epoch, zxids are proof enough: Zab commits in order, so every transaction before a committed one is
-//! committed. At the end of an epoch they are not. An Apache server that receives a snapshot from its leader keeps its old
-//! log, which then lacks transactions, or ends with proposals that were never committed.
+//! Within an epoch, zxids are sufficient proof: Zab commits in order, so every transaction before a committed one is
+//! committed too. At the end of an epoch they are not. An Apache server that receives a snapshot from its leader keeps
+//! its old log, which may then lack transactions or end with proposals that were never committed.
 //!
-//! Such a snapshot is named between the two parts of the log. Servers purge their oldest snapshots first, so it still
-//! exists while an older one does. The end of an epoch is therefore accepted if a snapshot precedes it, none lies
-//! between it and the next transaction, and that transaction's digest matches the replayed state.
+//! The zxid of such a snapshot lies between the old and the new part of the log. Servers purge their oldest snapshots
+//! first, so that snapshot exists as long as any older one does. The end of an epoch is therefore accepted if a
+//! snapshot precedes it, no snapshot lies between it and the next transaction, and that transaction's digest (if it has
+//! one) matches the replayed state.
 //!
 //! All functions here block.
 
@@ -33,13 +34,13 @@ use crate::format::{Log, Mark, Piece, timestamp};
 use crate::replay::Replay;
 use crate::succession::Sample;
 
-/// A log object is complete at this size, which bounds the memory and the cost of a failed upload.
+/// The size in bytes at which a log object is cut off. This limits memory use and the cost of a failed upload.
 const BATCH_LEN: usize = 8 << 20;
 
-/// Held while a whole tree is in memory, so that an agent never has two.
+/// Held while a full data tree is being built or used, so that the agent does not need memory for two at once.
 pub(crate) type TreeLock = Arc<Mutex<()>>;
 
-/// The content of a log object.
+/// Consecutive transactions encoded as a log file, ready to be uploaded as one object.
 #[derive(Debug, Clone)]
 pub(crate) struct Batch {
     pub(crate) bytes: Vec<u8>,
@@ -53,7 +54,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// `None` without transactions.
+    /// Builds a batch from the given transactions. Returns `None` if there are none.
     pub(crate) fn of(records: impl IntoIterator<Item = (Txn, Bytes)>) -> Option<Self> {
         let mut records = records.into_iter();
         let (txn, raw) = records.next()?;
@@ -111,55 +112,56 @@ fn mark_of(txn: &Txn) -> Option<Mark> {
     })
 }
 
-/// What follows the end of a backup in the server's files.
+/// The result of reading the server's log after the backup's last transaction.
 #[derive(Debug)]
 pub(crate) enum Tail {
-    /// Nothing that is committed.
+    /// The server has committed no transaction that the backup lacks.
     UpToDate,
-    /// The next committed transactions.
+    /// The next committed transactions, proven to continue the backup.
     Batch(Box<Batch>),
-    /// The continuity cannot be proven. `is_anchored`: the server has the backup's last state.
+    /// The server's log cannot be proven to continue the backup. `is_anchored` is true if the server has the backup's
+    /// last state.
     Gap { is_anchored: bool },
-    /// The server has another transaction or state at that zxid.
+    /// The server has a different transaction or tree digest at the backup's last zxid.
     Diverged,
 }
 
-/// What is known of the end of an epoch in the log.
+/// Whether the server's log is known to be complete and committed up to the end of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Boundary {
-    /// The next transaction follows it directly in the ensemble's history.
+    /// The next transaction in the log is also the next in the ensemble's history: nothing is missing or uncommitted.
     Proven,
     Unproven,
-    /// The server has not logged the next transaction yet.
+    /// Undecided, because the server has not logged the next transaction yet.
     Pending,
 }
 
-/// A state that was replayed from the server's files.
+/// A database that was replayed from the server's files. Holds the `TreeLock` until it is dropped.
 pub(crate) struct State {
     pub(crate) database: Database,
     pub(crate) sample: Sample,
-    /// The oldest exact state of that replay.
+    /// The zxid of the first non-fuzzy state that the replay passed through.
     pub(crate) first_exact: Zxid,
     _lock: OwnedMutexGuard<()>,
 }
 
 impl State {
-    /// Frees the tree.
+    /// Drops the database and releases the `TreeLock`, keeping only the sample of znodes.
     pub(crate) fn into_sample(self) -> Sample {
         self.sample
     }
 }
 
-/// The directories of a server.
+/// Read-only access to a server's snapshot and log directories.
 #[derive(Debug, Clone)]
 pub(crate) struct ServerDir {
     data: PathBuf,
-    /// `dataLogDir`, if it was given.
+    /// The server's `dataLogDir`, if one was given.
     log: Option<PathBuf>,
     pub(crate) tree_lock: TreeLock,
-    /// The state in which the server was last seen to have the backup's end.
+    /// The last zxid at which the server's files were confirmed to match the end of the backup.
     anchor: Option<Zxid>,
-    /// A transaction at the end of its epoch that is proven to be committed.
+    /// The last zxid of an epoch that is already proven committed, cached to avoid scanning the log again.
     proven: Option<Zxid>,
 }
 
@@ -186,16 +188,18 @@ impl ServerDir {
         Ok(transactions(&StdFs, &self.log_dir()?, first, last)?)
     }
 
-    /// Whether the log directory is known to be the right one: it was given, or it has transactions.
+    /// Whether the log directory can be trusted to be the right one: it was given explicitly, or it contains
+    /// transactions.
     pub(crate) fn has_log(&self) -> Result<bool, BackupError> {
         let all = || self.records(Zxid::ZERO, Zxid::from_u64(u64::MAX));
         Ok(self.log.is_some() || all()?.next().is_some())
     }
 
-    /// Reads what follows `end`.
+    /// Reads the next committed transactions after the backup's last state, or reports why the log does not continue
+    /// it.
     ///
     /// # Errors
-    /// [`BackupError::LogBehind`] while the log lacks committed transactions, or the file system.
+    /// Fails with [`BackupError::LogBehind`] if the log lacks committed transactions, or if the files cannot be read.
     pub(crate) fn read_after(&mut self, end: End, seen: &Observation) -> Result<Tail, BackupError> {
         let committed = seen.committed;
         if committed == end.zxid && self.anchor == Some(committed) {
@@ -250,8 +254,9 @@ impl ServerDir {
         }
     }
 
-    /// Checks that a log which ends with `last` has all that is committed. A new epoch begins without a transaction, so
-    /// then only a wrong log directory can hide some.
+    /// Checks that a log which ends at `last` contains every committed transaction. A committed zxid with counter 0
+    /// starts an epoch and has no transaction of its own; in that case only a wrong log directory could hide
+    /// transactions.
     pub(crate) fn check_end(
         &self,
         last: Zxid,
@@ -279,7 +284,8 @@ impl ServerDir {
         })
     }
 
-    /// Whether `next` directly follows `last` in the ensemble's history.
+    /// Whether `next` directly follows `last` in the ensemble's history. At an epoch change, this replays the state to
+    /// compare digests.
     fn continues(&self, last: Zxid, next: &Txn, committed: Zxid) -> Result<bool, BackupError> {
         if last.next() == Some(next.header.zxid) {
             return Ok(true);
@@ -296,7 +302,7 @@ impl ServerDir {
         }))
     }
 
-    /// Whether a transaction in the log is committed, given that `committed` is.
+    /// Determines whether the logged transaction `zxid` is committed, given a zxid `committed` that is known to be.
     pub(crate) fn is_committed(
         &mut self,
         zxid: Zxid,
@@ -325,7 +331,8 @@ impl ServerDir {
         Ok(boundary)
     }
 
-    /// Judges the place in the log between `last` and `next`. `None`: the log has nothing more up to `committed`.
+    /// Uses the zxids of the server's snapshots to decide whether the log is continuous between `last` and `next`.
+    /// `next` is `None` if the log has no further transaction up to `committed`.
     pub(crate) fn boundary(
         &self,
         last: Zxid,
@@ -337,7 +344,7 @@ impl ServerDir {
         let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
         let has_older = all.iter().any(|snapshot| snapshot.zxid <= last);
         Ok(match next {
-            // A server can begin a snapshot a moment before its log has the same transactions.
+            // Ignore incomplete snapshots: a server can start a snapshot just before its log has the same transactions.
             None if committed.counter() > 0 => match between.any(|s| s.complete || s.compressed) {
                 true => Boundary::Unproven,
                 false => Boundary::Pending,
@@ -357,7 +364,7 @@ impl ServerDir {
         Ok(self.exact_state(zxid)?.map(|state| state.database.digest()))
     }
 
-    /// The state after exactly this transaction; `None` if the files no longer lead to it.
+    /// Replays the server's files up to exactly `zxid`. Returns `None` if they can no longer produce that state.
     pub(crate) fn exact_state(&self, zxid: Zxid) -> Result<Option<State>, BackupError> {
         let all = snapshots(&self.snapshot_dir()?)?;
         if all.iter().all(|snapshot| snapshot.zxid > zxid) {
@@ -373,7 +380,7 @@ impl ServerDir {
         }
     }
 
-    /// The state that the server would start with, if its log ended at `limit`.
+    /// Replays the state that the server would start with if its log ended at `limit`.
     pub(crate) fn state_until(&self, limit: Zxid, sample: Sample) -> Result<State, BackupError> {
         let lock = self.tree_lock.clone().blocking_lock_owned();
         let mut sink = Sampling {
@@ -394,7 +401,7 @@ impl ServerDir {
         })
     }
 
-    /// Reads the content of a log object again; `None` if the server no longer has it.
+    /// Rebuilds the content of a log object from the server's log. Returns `None` if the server no longer has it.
     pub(crate) fn reread(&self, log: &Log) -> Result<Option<Batch>, BackupError> {
         let (first, last) = (log.piece.first_zxid, log.piece.last_zxid);
         let batch = Batch::of(self.records(first, last)?.map_while(Result::ok));
@@ -409,14 +416,15 @@ pub(crate) fn successor(zxid: Zxid) -> Zxid {
     Zxid::from_u64(zxid.as_u64().saturating_add(1))
 }
 
-/// Whether a transaction is the backup's last; `None` if there is nothing to compare.
+/// Whether `txn` matches the backup's last transaction by timestamp and digest; `None` if neither can be compared.
 fn matches_end(txn: &Txn, end: End) -> Option<bool> {
     let by_time = end.time.map(|time| time == timestamp(txn.header.time_ms));
     let by_digest = end.digest.zip(txn.digest).map(|(a, b)| a == b);
     by_time.into_iter().chain(by_digest).reduce(|a, b| a && b)
 }
 
-/// Collects consecutive transactions. An error ends the batch, and the next read meets it again.
+/// Collects consecutive committed transactions into a batch. A read error only ends the batch; the next read reports
+/// it.
 fn gather<E>(
     txn: &Txn,
     raw: &[u8],
@@ -434,7 +442,7 @@ fn gather<E>(
     batch
 }
 
-/// A replay that also samples the nodes.
+/// A `Replay` that also samples the fingerprints of persistent znodes.
 struct Sampling {
     replay: Replay,
     sample: Sample,

@@ -1,6 +1,7 @@
-//! A folder in an object store, in which objects are created and deleted, and never replaced.
+//! A folder in an object store, whose objects are created and deleted but never overwritten.
 //!
-//! Stores differ in what they accept, and nothing but an attempt tells. The client reports HTTP errors as text only.
+//! Stores differ in their support for conditional writes, HEAD requests and upload checksums, so each is detected by
+//! trying it. Some of the detection matches on error text, because the client exposes HTTP errors only as text.
 
 mod connect;
 mod transfer;
@@ -18,25 +19,25 @@ use tracing::info;
 pub(crate) use self::transfer::Download;
 use crate::error::BackupError;
 
-/// The longest log object that is read. A single transaction can have 64 MiB.
+/// The maximum size in bytes of a log object that is read. A single transaction can be as large as 64 MiB.
 pub(crate) const LOG_LEN_MAX: u64 = 128 << 20;
 
-/// The first pause before a transfer is resumed.
+/// The base delay of the exponential backoff before an interrupted transfer is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// A folder in an object store.
+/// A client for one folder in an object store or on a local file system.
 #[derive(Debug, Clone)]
 pub struct Store {
     url: String,
     folder: Path,
     plain: Arc<dyn ObjectStore>,
-    /// The same client with checksums in its uploads. S3 Object Lock demands them, and some other stores reject them.
+    /// A second client that adds checksums to uploads. S3 Object Lock requires them, but some other stores reject them.
     pub(crate) with_checksums: Option<Arc<dyn ObjectStore>>,
     pub(crate) retry_pause: Duration,
     learned: Arc<Learned>,
 }
 
-/// The state that all clones of a [`Store`] share.
+/// State shared by all clones of a [`Store`]: the detected capabilities of the store, and the uploads to abort.
 #[derive(Debug, Default)]
 struct Learned {
     needs_checksums: AtomicBool,
@@ -48,9 +49,9 @@ struct Learned {
 /// The outcome of [`Store::create`].
 #[derive(Debug)]
 pub(crate) enum Created {
-    /// The object has the given content.
+    /// The object now has the given content, from this call or an earlier attempt.
     Written,
-    /// The object exists with this other content.
+    /// The object already exists with different content, which is returned.
     Taken(Bytes),
 }
 
@@ -75,7 +76,7 @@ impl Store {
         }
     }
 
-    /// The address.
+    /// Returns the URL of the folder, without a trailing slash.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
@@ -97,7 +98,7 @@ impl Store {
         BackupError::Store { url, source }
     }
 
-    /// The paths and sizes of the objects in a subfolder.
+    /// Lists the path and size of each object in a subfolder.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, BackupError> {
         let found = self.client().list(Some(&self.path(folder)));
         let found = found.map_ok(|object| {
@@ -119,7 +120,7 @@ impl Store {
         Ok(self.download(path).await?.is_some())
     }
 
-    /// Reads an object of at most `len_max` bytes; `None` if it does not exist.
+    /// Reads a whole object, or returns `None` if it does not exist. An object over `len_max` bytes counts as damaged.
     pub(crate) async fn read(
         &self,
         path: &str,
@@ -138,8 +139,8 @@ impl Store {
         Ok(Some(bytes.into()))
     }
 
-    /// Writes an object atomically, unless it exists. Without conditional writes, two agents that check at the same moment
-    /// can both write. The loser notices at its next pass.
+    /// Creates an object atomically, unless it exists. On a store without conditional writes this is check-then-write,
+    /// so two racing agents can both write. The loser notices at its next pass.
     pub(crate) async fn create(&self, path: &str, content: Bytes) -> Result<Created, BackupError> {
         let unconditional = &self.learned.lacks_conditional_put;
         let mut is_taken = false;
@@ -147,13 +148,14 @@ impl Store {
             match self.put(path, &content, PutMode::Create).await {
                 Ok(()) => return Ok(Created::Written),
                 Err(Error::AlreadyExists { .. }) => is_taken = true,
-                // On a volume, a conditional write is a hard link. File systems refuse those with various errors.
+                // On a local file system, a conditional write uses a hard link. File systems without hard links fail
+                // with various errors, so fall back on any of them.
                 Err(error) if is_not_implemented(&error) || self.url.starts_with("file:") => {}
                 Err(error) => return Err(self.wrap(error)),
             }
         }
         match self.read(path, LOG_LEN_MAX).await? {
-            // The answer to an earlier attempt was lost.
+            // An earlier attempt succeeded, but its response was lost.
             Some(found) if found == content => return Ok(Created::Written),
             Some(found) => return Ok(Created::Taken(found)),
             None if is_taken => return Err(BackupError::Conflict { name: path.into() }),
@@ -181,7 +183,7 @@ impl Store {
         }
     }
 
-    /// Switches to uploads with checksums if the error asks for them; returns whether it did.
+    /// Enables upload checksums if `error` shows that the store requires them. Returns true if this call enabled them.
     fn enable_checksums_for(&self, error: &Error) -> bool {
         let text = error.to_string().to_ascii_lowercase();
         (text.contains("content-md5") || text.contains("x-amz-checksum"))
@@ -189,7 +191,7 @@ impl Store {
             && !self.learned.needs_checksums.swap(true, Ordering::Relaxed)
     }
 
-    /// Deletes objects in order, up to the first error. Missing ones are no error.
+    /// Deletes objects in order, stopping at the first error. Objects that are already gone are ignored.
     pub(crate) async fn delete(&self, paths: &[String]) -> Result<(), BackupError> {
         let paths: Vec<_> = paths.iter().map(|path| Ok(self.path(path))).collect();
         let paths = futures::stream::iter(paths).boxed();

@@ -1,7 +1,10 @@
-//! Decides whether a server may continue a backup that its log does not continue. Pure.
+//! Decides whether a server may take over a backup when its log does not continue that backup. Does no I/O.
 //!
-//! A server of the same ensemble continues it after a gap. A restored ensemble forks it, but only on request or in the
-//! place of the original, because a copy for a drill has the same data. Every other server is refused.
+//! A server of the same ensemble resumes the backup after a gap. It is recognized by its ensemble id, the backup's last
+//! state, or a known znode; a backup that was never forked and knows no znode cannot tell ensembles apart this way, and
+//! assumes the same one. A restored ensemble forks the backup, but only with `--after-restore` or on the original's
+//! host and directory, because a copy made for a restore drill has the same data. Any other server is refused, unless
+//! it has `--after-restore` and no conflicting ensemble id.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -10,18 +13,20 @@ use zk_wire::{Epoch, Zxid};
 use crate::catalog::Catalog;
 use crate::format::{Mark, Place, Start};
 
-/// The size of a snapshot's sample of nodes.
+/// The maximum number of znode fingerprints recorded for a snapshot.
 const MARKS_MAX: usize = 32;
 
-/// A restore skips [`Epoch::LEAP`] epochs. The original may have used some of them since.
+/// A server that is at least this many epochs ahead of the backup is considered restored. A restore skips
+/// [`Epoch::LEAP`] epochs, but the original ensemble may have used some of them since.
 const RESTORE_EPOCHS_MIN: u32 = Epoch::LEAP / 2;
 
-/// Takes a uniform sample of the nodes of a state, and looks for known ones.
+/// Takes a uniform (bottom-k) sample of a state's znode fingerprints, and notes whether any znode is known to the
+/// backup.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
     known: HashSet<Mark>,
     has_known: bool,
-    /// Those with the lowest hashes.
+    /// The fingerprints with the lowest hashes so far, each with its hash.
     marks: BTreeSet<(u64, Mark)>,
 }
 
@@ -35,7 +40,7 @@ impl Sample {
 
     pub(crate) fn add(&mut self, mark: Mark) {
         self.has_known |= self.known.contains(&mark);
-        // Fibonacci hashing.
+        // Fibonacci hashing spreads consecutive zxids evenly over the hash range.
         let hash = (mark.czxid.unsigned_abs()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         if self.marks.len() < MARKS_MAX || self.marks.last().is_some_and(|last| hash < last.0) {
             self.marks.insert((hash, mark));
@@ -50,7 +55,7 @@ impl Sample {
     }
 }
 
-/// A server that wants to write to a backup.
+/// A server whose agent wants to write to a backup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Candidate<'a> {
     pub(crate) place: &'a Place,
@@ -58,29 +63,29 @@ pub(crate) struct Candidate<'a> {
     pub(crate) after_restore: bool,
 }
 
-/// Why a server may not continue a backup.
+/// The reason why a server may not continue a backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The ensemble ids differ.
+    /// The server and the backup have different ensemble ids.
     #[error("it is of {known:?}, and this server belongs to {own:?}")]
     OtherId {
-        /// The id in the backup.
+        /// The ensemble id recorded in the backup.
         known: String,
-        /// The server's id.
+        /// The server's ensemble id.
         own: String,
     },
-    /// The server has other data at the backup's last zxid.
+    /// The server has a different transaction or tree digest at the backup's last zxid.
     #[error("this server has another transaction {0}")]
     Diverged(Zxid),
-    /// The server's data comes from a restore.
+    /// The server was restored, runs at a different location than the original, and lacks `--after-restore`.
     #[error("this server was restored; if it replaces the original, add --after-restore")]
     Restored,
-    /// The server ran beside the original.
+    /// The server is a restored copy that has run alongside the original ensemble. Holds the path of the marker file.
     #[error(
         "this server is a copy that has run beside the original; if it replaces that, delete {0}"
     )]
     Copy(String),
-    /// Nothing connects the server to the backup.
+    /// The server has neither the backup's last transaction nor any znode that the backup knows.
     #[error(
         "this server has neither its last transaction nor one of its known nodes; if it is the same ensemble, add \
          --after-restore"
@@ -95,7 +100,8 @@ impl Candidate<'_> {
             .is_some_and(|end| epoch.saturating_sub(end.zxid.epoch().0) >= RESTORE_EPOCHS_MIN)
     }
 
-    /// Compares the ensemble ids, and returns whether both are known and equal.
+    /// Returns true if the server's and the backup's ensemble ids are both known and equal. Different ids are an error,
+    /// except for a restored server with `--after-restore`.
     pub(crate) fn check_id(&self, catalog: &Catalog) -> Result<bool, Refusal> {
         match (&catalog.ensemble_id, &self.place.ensemble) {
             (Some(known), Some(own)) if known == own => Ok(true),
@@ -107,7 +113,8 @@ impl Candidate<'_> {
         }
     }
 
-    /// How the server's next snapshot continues the backup. `is_anchored`: the server has the backup's last state.
+    /// Decides whether the server's next snapshot resumes the backup after a gap or forks it, or refuses the server.
+    /// `is_anchored` is true if the server has the backup's last state.
     pub(crate) fn judge(
         &self,
         catalog: &Catalog,

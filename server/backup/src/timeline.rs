@@ -1,12 +1,12 @@
-//! Maps a time to a transaction. Pure.
+//! Maps a wall-clock time to a zxid, for point-in-time restores. Does no I/O.
 //!
-//! The state at a time is that before the first transaction with a later timestamp. Timestamps come from the leader's
-//! clock, and checkpoints from the agent's. A time is refused if:
-//! - a transaction with an earlier timestamp follows one with a later timestamp
-//! - the two clocks disagreed around it, or the agent's clock went back over it
-//! - nothing shows that the state lasted until then: no linked log follows, and no later checkpoint has that state.
+//! The state at a given time is the state just before the first transaction with a later timestamp. Transaction
+//! timestamps come from the leader's clock, and checkpoints from the agent's. A time is rejected if:
+//! - timestamps are out of order around it: a transaction from before that time follows one from after it;
+//! - the two clocks disagreed around that time, or the agent's clock jumped back across it;
+//! - nothing shows that the state lasted until that time: no linked log follows, and no later checkpoint has its zxid.
 //!
-//! The exact time of a checkpoint always selects the state that the agent has reported for it.
+//! The exact time of a checkpoint always selects that checkpoint's zxid.
 
 use std::ops::RangeInclusive;
 
@@ -17,15 +17,15 @@ use crate::catalog::Catalog;
 use crate::error::BackupError;
 use crate::format::Log;
 
-/// How far two clocks may differ. It also covers the time from a proposal until the agent sees its commit.
+/// The maximum tolerated clock skew. It also covers the delay from a proposal until the agent sees it committed.
 const SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
 
-/// Where a time lies.
+/// The position of a wall-clock time among the backup's transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moment<'a> {
-    /// Between two transactions of this log, which [`Cut`] finds.
+    /// The time falls inside this log. Scan its transactions with a [`TimeSplit`] to find the zxid.
     Within(&'a Log),
-    /// After this transaction.
+    /// The time maps to the state just after this zxid.
     After(Zxid),
 }
 
@@ -33,14 +33,15 @@ fn exceeds(later: Timestamp, earlier: Timestamp) -> bool {
     later.duration_since(earlier) > SKEW_MAX
 }
 
-/// Finds the last transaction up to a time in a sequence of transactions.
+/// Scans transactions in zxid order to find where their timestamps cross a target time.
 #[derive(Debug, Default)]
 pub(crate) struct Cut {
-    /// The last transaction before the first later one.
+    /// The last transaction before the timestamps first exceed the target time.
     pub(crate) before: Option<Zxid>,
-    /// The first later transaction.
+    /// The first transaction whose timestamp is later than the target time.
     pub(crate) after: Option<Zxid>,
-    /// The last transaction that is not later, if it comes after `after`.
+    /// The last transaction that follows `after` but is not later than the target time, which means that a clock went
+    /// back.
     out_of_order: Option<Zxid>,
 }
 
@@ -63,7 +64,8 @@ impl Cut {
 }
 
 impl Catalog {
-    /// Finds `at`. `now` is the reader's time.
+    /// Locates a wall-clock time in the backup. Checkpoints dated well after `now`, the caller's current time, do not
+    /// count as evidence that a state lasted.
     pub(crate) fn moment(
         &self,
         url: &str,
@@ -103,7 +105,7 @@ impl Catalog {
         }
     }
 
-    /// The intervals in which a clock may have been wrong.
+    /// Returns the time intervals in which the leader's or the agent's clock may have been wrong.
     fn doubts(&self) -> impl Iterator<Item = RangeInclusive<Timestamp>> {
         let of_logs = self.logs.iter().filter_map(|log| {
             let observed = log.observed?;
@@ -117,8 +119,9 @@ impl Catalog {
         of_logs.chain(self.doubts_of_checkpoints())
     }
 
-    /// After the agent's clock went back, either the times before or those after are wrong. The interval reaches from the
-    /// last checkpoint that precedes both to the first that follows both.
+    /// Returns an interval for each backward jump of the agent's clock. Either the times before the jump or those after
+    /// it are wrong, so the interval runs from the last checkpoint earlier than both to the first checkpoint later than
+    /// both.
     fn doubts_of_checkpoints(&self) -> Vec<RangeInclusive<Timestamp>> {
         let mut doubts = Vec::new();
         let (mut highest, mut open) = (Timestamp::MIN, None::<Timestamp>);
@@ -136,7 +139,7 @@ impl Catalog {
         doubts
     }
 
-    /// The error with the range of states that either clock suggests.
+    /// Builds the `AmbiguousTime` error, with the range of zxids that the agent's and the leader's clocks suggest.
     fn ambiguous(&self, at: Timestamp, earlier: Option<&Log>, later: Option<&Log>) -> BackupError {
         let by_agent = [
             self.checkpoints.iter().rfind(|c| c.time <= at),

@@ -1,4 +1,4 @@
-//! Uploads logs and snapshots.
+//! Uploads log and snapshot objects, encrypting them if the agent has keys.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -16,26 +16,28 @@ use crate::keys::{Keys, SUFFIX};
 use crate::server_dir::Batch;
 use crate::store::{Created, Store};
 
-/// The size of each part of a multipart upload but the last. S3 allows 10,000 parts, so a snapshot can have 80 GiB.
+/// The size in bytes of each part of a multipart upload, except the last. S3's limit of 10,000 parts caps a snapshot at
+/// about 78 GiB.
 const PART_LEN: usize = 8 << 20;
 
-/// Where a log object may go.
+/// The policy for choosing between `version-2/` and `extra/` when a log object is uploaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Placement {
-    /// Into `version-2`. An object that a killed agent left there is adopted if it has the first of the transactions.
+    /// Upload to `version-2/`. If a killed agent left an object of that name, adopt it if it is a prefix of the batch,
+    /// and otherwise use `extra/`.
     Append,
-    /// Into `version-2` if the name is free.
+    /// Upload to `version-2/` if the name is free, and otherwise to `extra/`. Used to replace a lost log.
     Replace,
-    /// Into `extra`, because `version-2` lacks the log before it.
+    /// Upload to `extra/`, because the preceding log is not in `version-2/` either.
     Aside,
 }
 
-/// Writes the data objects of one agent.
+/// Uploads the snapshots and logs of one agent.
 #[derive(Debug)]
 pub(crate) struct Uploader {
     pub(crate) store: Store,
     pub(crate) keys: Option<Arc<Keys>>,
-    /// With `displaced`, makes the names in `extra` unique.
+    /// The agent's random process id. Together with `extra_count`, it makes the names in `extra/` unique.
     process: String,
     displaced: u64,
 }
@@ -60,7 +62,8 @@ impl Uploader {
         format!("{EXTRA}/{}-{}_{name}", self.process, self.displaced)
     }
 
-    /// Uploads a batch. Returns the object, and the batch or its first part that the object has.
+    /// Uploads a batch as a log object. Returns the object and the transactions in it, which are only a prefix of the
+    /// batch if an existing object was adopted.
     pub(crate) async fn log(
         &mut self,
         batch: Batch,
@@ -96,7 +99,7 @@ impl Uploader {
         }
     }
 
-    /// Serializes a state while it is uploaded.
+    /// Serializes a database and streams it to the store as a snapshot object.
     pub(crate) async fn snapshot(&mut self, state: Database) -> Result<Piece, BackupError> {
         let zxid = state.last_applied();
         let name = self.name("snapshot", zxid);
@@ -109,7 +112,8 @@ impl Uploader {
         let writing =
             tokio::task::spawn_blocking(move || serialize(&state, keys.as_deref(), sender));
         let (mut size, mut sum, mut upload) = (0, Sha256::new(), None);
-        // The last part is the only short one, and stays here.
+        // Only the last part is shorter than `PART_LEN`. Hold it back, so that a small snapshot needs no multipart
+        // upload.
         let mut last = Bytes::new();
         while let Some(part) = parts.recv().await {
             size += part.len() as u64;
@@ -162,7 +166,7 @@ fn seal(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
     to.finish()
 }
 
-/// Sends the snapshot file of a state in parts; returns its length without encryption.
+/// Serializes a database as a snapshot file and sends it to `to` in parts. Returns the size before encryption.
 fn serialize(state: &Database, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> io::Result<u64> {
     let mut to = Parts {
         to,
@@ -182,7 +186,7 @@ fn serialize(state: &Database, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> 
     Ok(len)
 }
 
-/// Cuts what is written into parts of equal size, which some stores demand.
+/// A writer that splits its input into parts of equal size, as some stores require for multipart uploads.
 struct Parts {
     to: mpsc::Sender<Bytes>,
     part: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Reads a backup back, and compares the replayed states with the digests in it.
+//! Verifies a backup by downloading and replaying it, and comparing the results with the recorded digests.
 
 use zk_wire::Zxid;
 
@@ -7,25 +7,25 @@ use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::{Snapshot, Start};
 
-/// The result for a snapshot with its logs, or for metadata.
+/// The result of verifying one snapshot with its logs, or a report of a damaged metadata object.
 #[derive(Debug)]
 pub struct Verdict {
     /// The name of the snapshot or metadata object.
     pub name: String,
-    /// The last transaction that was replayed, or the fault.
+    /// The zxid of the last replayed transaction, or the reason why verification failed.
     pub result: Result<Zxid, BackupError>,
 }
 
-/// The work of verifying one snapshot and its logs.
+/// A plan for verifying one snapshot and its logs.
 #[derive(Debug, Clone)]
 pub(crate) struct Check {
     pub(crate) route: Route,
-    /// The digest of the next snapshot, if the logs lead to it.
+    /// The expected final digest: that of the next snapshot, if the logs reach it without a gap.
     digest: Option<u64>,
 }
 
 impl Catalog {
-    /// The check of the snapshot at this position.
+    /// Plans the verification of the snapshot at index `position`. Returns `None` if there is no such snapshot.
     pub(crate) fn check(&self, position: usize) -> Option<Result<Check, BackupError>> {
         let chain = self.chains().nth(position)?;
         let next = self.snapshots.get(position + 1);
@@ -44,7 +44,7 @@ impl Catalog {
 }
 
 impl Check {
-    /// Blocks, and returns the last transaction.
+    /// Replays the snapshot and its logs, checks the digests, and returns the last zxid. Blocks.
     pub(crate) fn run(&self, reader: &Reader) -> Result<Zxid, BackupError> {
         if let Some(piece) = self.route.pieces().find(|piece| piece.sha256.is_none()) {
             let why = "the record that describes it is lost, so only its zxids can be restored, not its times";
@@ -63,10 +63,10 @@ impl Check {
     }
 }
 
-/// Reads a whole backup, and gives each result to `report`.
+/// Verifies a whole backup, and calls `report` for each snapshot and each damaged metadata object.
 ///
 /// # Errors
-/// There is no backup, or its metadata cannot be listed.
+/// Fails if the backup is empty or its metadata cannot be read.
 pub async fn verify(reader: &Reader, mut report: impl FnMut(Verdict)) -> Result<(), BackupError> {
     let catalog = Catalog::read(&reader.store).await?;
     for name in &catalog.damaged {

@@ -1,4 +1,4 @@
-//! `quorate backup` and `quorate restore`: their arguments, and what they print. [`quorate_backup`] does the work.
+//! The command line of `quorate backup` and `quorate restore`: arguments and output. [`quorate_backup`] does the work.
 
 mod agent;
 mod arguments;
@@ -24,12 +24,12 @@ pub use restore::RestoreArguments;
 use crate::lifecycle::shutdown::{self, exit_code};
 use quorate_cli::terminal::{self, Shape};
 
-/// What to do with a backup.
+/// The subcommands of `quorate backup`.
 #[derive(Debug, Subcommand)]
 pub enum Backup {
     /// Back up a server's data continuously
     Run(RunArguments),
-    /// Print which states a backup has
+    /// List the snapshots and logs in a backup, and its recovery point
     List {
         /// Address of the backup, such as s3://BUCKET/FOLDER
         url: String,
@@ -40,7 +40,7 @@ pub enum Backup {
     History(HistoryArguments),
 }
 
-/// Which backup to check.
+/// The arguments of `quorate backup verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArguments {
     /// Address of the backup, such as s3://BUCKET/FOLDER
@@ -50,7 +50,7 @@ pub struct VerifyArguments {
     key_file: Option<PathBuf>,
 }
 
-/// Something did not work.
+/// An error that ends `quorate backup` or `quorate restore`.
 #[derive(Debug, Error)]
 enum Failure {
     #[error(transparent)]
@@ -69,7 +69,7 @@ enum Failure {
     Download(BackupError),
 }
 
-/// Carries out a command; gives the exit code.
+/// Runs a `quorate backup` subcommand and returns the process exit code.
 #[must_use]
 pub fn run(what: Backup) -> i32 {
     finish(async {
@@ -82,7 +82,7 @@ pub fn run(what: Backup) -> i32 {
     })
 }
 
-/// Carries out `quorate restore`; gives the exit code.
+/// Runs `quorate restore` and returns the process exit code.
 #[must_use]
 pub fn restore(arguments: RestoreArguments) -> i32 {
     finish(restore::run(arguments))
@@ -118,7 +118,7 @@ fn keys(file: Option<&PathBuf>) -> Result<Option<Arc<Keys>>, BackupError> {
     Ok(keys.map(Arc::new))
 }
 
-/// Read access that shows its progress.
+/// Opens a backup for reading, with download progress shown on stderr.
 fn reader(url: &str, key_file: Option<&PathBuf>) -> Result<Reader, BackupError> {
     Ok(Reader {
         store: open(url)?,
@@ -127,7 +127,7 @@ fn reader(url: &str, key_file: Option<&PathBuf>) -> Result<Reader, BackupError> 
     })
 }
 
-/// Gives up the work at SIGINT or SIGTERM.
+/// Runs a future to completion, or cancels it on SIGINT or SIGTERM.
 async fn until_interrupted<T>(
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
@@ -149,7 +149,7 @@ fn print(line: &str) {
     terminal::put(&mut std::io::stdout().lock(), line, Shape::Lines);
 }
 
-/// Prints one line for each snapshot with its logs, and the recovery point.
+/// Prints one line for each snapshot with its logs, then the recovery point.
 async fn list(url: &str) -> Result<(), Failure> {
     let catalog = read(&open(url)?).await?;
     for chain in catalog.chains() {
@@ -191,7 +191,7 @@ fn line(chain: Chain<'_>) -> String {
     )
 }
 
-/// Reads everything, and names each fault.
+/// Verifies the whole backup, and prints the result for each snapshot and each damaged metadata object.
 async fn verify(arguments: VerifyArguments) -> Result<(), Failure> {
     let reader = reader(&arguments.url, arguments.key_file.as_ref())?;
     let mut faults = 0;

@@ -1,8 +1,8 @@
-//! `quorate inspect`: prints and checks what lies on the disk, of our servers and of Apache's
-//! (`TxnLogToolkit`, `SnapshotFormatter`, `SnapshotRecursiveSummary`, `SnapshotComparer`).
+//! `quorate inspect`: prints and checks the data files of Quorate and Apache servers. Mirrors Apache's `TxnLogToolkit`,
+//! `SnapshotFormatter`, `SnapshotRecursiveSummary` and `SnapshotComparer`.
 //!
-//! Nothing that is there is ever changed; what is mended or chopped goes to a new file. Files are
-//! read piece by piece. Damage is named with file, offset and remedy, and makes the exit code 1.
+//! Existing files are never modified: a repaired or truncated log is written to a new file. Files are streamed rather
+//! than loaded whole. Damage is reported with the file, the offset and a remedy, and results in exit code 1.
 
 mod compare;
 mod data_dir;
@@ -20,7 +20,7 @@ use clap::Subcommand;
 use thiserror::Error;
 use zk_storage::StorageError;
 
-/// What to look at.
+/// The subcommands of `quorate inspect`.
 #[derive(Debug, Subcommand)]
 pub enum Inspect {
     /// Print the transactions of a log, and check it
@@ -33,19 +33,19 @@ pub enum Inspect {
     DataDir(data_dir::DataDirArguments),
 }
 
-/// Something is wrong with a file, or it could not be looked at.
+/// An inspected file is damaged or cannot be accessed.
 #[derive(Debug, Error)]
 enum InspectError {
-    /// As storage says it.
+    /// An error from the storage layer, shown unchanged.
     #[error("{0}")]
     Storage(#[from] StorageError),
-    /// A file that could not be written or read.
+    /// A file could not be read or written.
     #[error("{}: {source}", path.display())]
     Io {
         path: PathBuf,
         source: std::io::Error,
     },
-    /// Found and printed already.
+    /// A complete message for the user about damage or another problem that the inspection found.
     #[error("{0}")]
     Damage(String),
 }
@@ -57,7 +57,7 @@ impl InspectError {
     }
 }
 
-/// Looks; the exit code is 0 when all is well.
+/// Runs a `quorate inspect` subcommand. The exit code is 0 if no damage or error was found.
 #[must_use]
 pub fn run(what: &Inspect) -> ExitCode {
     let outcome = match what {

@@ -1,5 +1,5 @@
-//! Restores a subtree into the running ensemble: the server compares it with its own tree, and writes the difference
-//! as a client with all rights.
+//! Restores a subtree into the running ensemble. The server compares the earlier state with its current tree, and
+//! writes the difference through an in-process superuser session.
 
 mod batches;
 pub(crate) mod staged;
@@ -22,16 +22,17 @@ pub(crate) use self::summary::Summary;
 use crate::lifecycle::memory;
 use crate::net::client_port::{CallError, ClientPort, Superuser};
 
-/// A restore plans again when the leader changes, or a client writes into the subtree.
+/// The maximum number of attempts of a restore. It is planned again after a leader change or a conflicting client
+/// write.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// Pause before the next attempt, times the number of those that failed.
+/// The base delay of the linear backoff between attempts. It is multiplied by the number of failures so far.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// The session must live while large parts without a difference are compared.
+/// The ping interval that keeps the session alive while the comparison of large unchanged subtrees produces no writes.
 const PING_EVERY: Duration = Duration::from_millis(300);
 
-/// Why a restore did not come to its end.
+/// The reason why a subtree restore did not complete.
 #[derive(Debug, Error)]
 pub(crate) enum RestoreError {
     #[error("another restore is running on this server; try again when it has finished")]
@@ -50,14 +51,14 @@ impl From<BackupError> for RestoreError {
     }
 }
 
-/// The restores of one server.
+/// Starts subtree restores on this server, at most one at a time.
 #[derive(Debug, Clone)]
 pub(crate) struct Restorer {
     pub(crate) port: Arc<ClientPort>,
     place: Arc<Semaphore>,
 }
 
-/// The one restore that may run.
+/// A subtree restore that holds the server's only restore permit.
 #[derive(Debug)]
 pub(crate) struct Restore {
     port: Arc<ClientPort>,
@@ -79,7 +80,7 @@ impl Restorer {
     }
 }
 
-/// Checks that a snapshot of `len` bytes fits into memory beside the tree.
+/// Checks that a snapshot of `len` bytes fits into the memory budget for restores, alongside the live tree.
 pub(crate) fn check_memory(len: u64) -> Result<(), RestoreError> {
     let max = memory::restore_bytes();
     if len > max {
@@ -90,13 +91,13 @@ pub(crate) fn check_memory(len: u64) -> Result<(), RestoreError> {
     Ok(())
 }
 
-/// Reads a snapshot file.
+/// Loads a snapshot file into an in-memory database.
 pub(crate) async fn load(file: PathBuf) -> Result<Database, RestoreError> {
     Ok(quorate_backup::read_state(Origin::Snapshot(file), Target::Newest).await?)
 }
 
 impl Restore {
-    /// What a restore would change.
+    /// Computes a summary of the changes that a restore would make, without writing anything.
     pub(crate) async fn preview(
         &self,
         earlier: &Database,
@@ -113,7 +114,7 @@ impl Restore {
         summary.await?.map_err(RestoreError::Refused)
     }
 
-    /// Restores. It goes on when the caller goes away.
+    /// Runs the restore in its own task, so that it continues even if the caller is cancelled.
     pub(crate) async fn run(
         self,
         earlier: Database,
@@ -157,7 +158,7 @@ impl Restore {
         Ok(summary)
     }
 
-    /// Opens a session, and gives the tree with all that was committed before.
+    /// Opens a superuser session, syncs, and returns a copy of the database that includes all earlier commits.
     async fn connect(&self) -> Result<(Superuser, Database), CallError> {
         let mut client = Superuser::connect(&self.port).await?;
         client
@@ -174,7 +175,8 @@ impl Restore {
         Ok((client, present.await.ok_or_else(stops)?))
     }
 
-    /// Writes the present difference, one request at a time: so other clients wait for one batch at most.
+    /// Compares the trees and writes the difference, one request at a time, so that other clients wait for at most one
+    /// batch.
     async fn attempt(
         &self,
         earlier: &Database,
@@ -200,14 +202,14 @@ impl Restore {
         }
         drop(batches);
         client.close().await;
-        // Sending fails only after a write has.
+        // The planner fails to send only if the receiver was dropped early, which happens only after a failed request.
         let is_sent = planning.await?.is_ok();
         debug_assert!(is_sent || outcome.is_err());
         Ok(outcome)
     }
 }
 
-/// Why an attempt failed, and whether another one may succeed.
+/// Returns a message that explains why a restore attempt failed, and whether a retry may succeed.
 fn explain(error: &CallError) -> (String, bool) {
     use ErrorCode::{
         BadVersion, NoChildrenForEphemerals, NoNode, NodeExists, NotEmpty, SessionExpired,

@@ -1,4 +1,5 @@
-//! Maintenance of a backup: finds lost objects and replaces them, reads the data back, and deletes what has expired.
+//! Backup maintenance: detects and replaces lost objects, verifies data by reading it back, and deletes expired
+//! objects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,23 +20,24 @@ use crate::upload::Placement;
 use crate::verify::Check;
 use crate::{journal, retention};
 
-/// Stored data can decay, so an unchanged backup is read back this often too.
+/// The interval at which even an unchanged backup is read back, to detect bit rot.
 const PROOF_EVERY: Duration = Duration::from_secs(24 * 3600);
 
-/// Objects that are uploaded again in one pass.
+/// The maximum number of lost snapshots, and also of lost logs, that one pass uploads again.
 const REPAIRS_MAX: usize = 64;
 
-/// Objects of one kind that are deleted in one audit.
+/// The maximum number of expired objects of each kind (manifests, data, journal) that one audit deletes.
 const DELETES_MAX: usize = 10_000;
 
 impl Archive {
-    /// The number of objects that the backup should have, and that are missing or damaged.
+    /// Returns the number of the backup's objects that are known to be missing or damaged.
     #[must_use]
     pub fn lost_objects(&self) -> usize {
         self.lost.len()
     }
 
-    /// Compares the store with the catalog, if that is due or the newest snapshot is gone. It writes nothing.
+    /// Lists the store and compares it with the catalog, if an audit is due or the newest snapshot has disappeared.
+    /// Returns the listing, or `None` if the audit was skipped. Writes nothing.
     pub(super) async fn audit(&mut self) -> Result<Option<Inventory>, BackupError> {
         let every = self.options.audit_every;
         if (self.audited_at).is_some_and(|last| !is_due(last, self.now, every))
@@ -45,7 +47,7 @@ impl Archive {
             return Ok(None);
         }
         let stored = journal::inventory(self.store()).await?;
-        // An object can be damaged and still have its size.
+        // A damaged object can still have the right size, so keep those that failed a read-back.
         let is_lost = |piece: &&Piece| {
             stored.get(&piece.path) != Some(&piece.size) || self.damaged.contains(&piece.path)
         };
@@ -63,13 +65,13 @@ impl Archive {
         self.irreplaceable.retain(|path| lost.contains(path));
         self.damaged.retain(|path| lost.contains(path));
         (self.lost, self.audited_at) = (lost, Some(self.now));
-        // While a repair is pending, its outcome decides whether the backup is broken.
+        // If repairs are pending, `repair` decides afterwards whether a new snapshot is needed.
         self.is_broken |= !self.has_repairs() && !self.newest_is_sound();
         self.is_broken |= self.has_lost_records(&stored);
         Ok(Some(stored))
     }
 
-    /// Whether a reader would lack the description of a log after the newest snapshot.
+    /// Whether the store has lost the journal record of any log after the newest snapshot.
     fn has_lost_records(&self, stored: &Inventory) -> bool {
         let is_stored = |number: u64| {
             let paths = [record_path(number), index_path(number - number % BLOCK)];
@@ -79,7 +81,7 @@ impl Archive {
         newest.is_some_and(|chain| !chain.logs.iter().all(|log| is_stored(log.record)))
     }
 
-    /// Whether records link the newest snapshot to the end, and none of those objects is lost.
+    /// Whether an unbroken chain of recorded, intact objects links the newest snapshot to the backup's last state.
     fn newest_is_sound(&self) -> bool {
         let catalog = self.catalog();
         let Some((snapshot, end)) = catalog.newest_snapshot().zip(catalog.end()) else {
@@ -93,7 +95,7 @@ impl Archive {
         self.lost.len() > self.irreplaceable.len()
     }
 
-    /// Uploads lost objects again from the server's files, the newest first.
+    /// Uploads lost objects again from the server's files, newest first.
     pub(super) async fn repair(&mut self) -> Result<(), BackupError> {
         if !self.has_repairs() {
             return Ok(());
@@ -108,7 +110,7 @@ impl Archive {
         let logs = logs.filter(|log| is_open(&log.piece.path));
         let logs: Vec<Log> = logs.take(REPAIRS_MAX).cloned().collect();
         if snapshots.is_empty() && logs.is_empty() {
-            // The rest has expired or was superseded.
+            // Any other lost objects have expired or been superseded, and need no repair.
             self.lost.clone_from(&self.irreplaceable);
         }
         for snapshot in snapshots {
@@ -117,7 +119,7 @@ impl Archive {
         for log in logs {
             self.repair_log(log).await?;
         }
-        // A copy of version-2 needs a new snapshot if it has a damaged object.
+        // If a replacement went to `extra/`, a plain copy of `version-2/` is only usable again after a new snapshot.
         let is_displaced = self.catalog().chains().last().is_some_and(|chain| {
             let mut logs = chain.logs.iter();
             logs.any(|log| log.piece.is_displaced() || chain.snapshot.piece.is_displaced())
@@ -183,10 +185,10 @@ impl Archive {
         self.irreplaceable.insert(path);
     }
 
-    /// Records what has expired, and deletes it as far as the store allows.
+    /// Records the new retention horizon, then deletes the expired objects. A failed deletion is only logged.
     pub(super) async fn expire(&mut self, stored: &Inventory) -> Result<(), BackupError> {
         let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
-        // The last state that was read back stays until a later one has been.
+        // Do not move the retention horizon past the last snapshot that was verified by a read-back.
         let proven = self.catalog().proof.map(|proof| proof.snapshot);
         let is_sound = |s: &Snapshot| {
             !self.lost.contains(&s.piece.path)
@@ -212,8 +214,8 @@ impl Archive {
         (self.uploader.keys.as_ref()).is_none_or(|keys| keys.can_decrypt())
     }
 
-    /// Reads the newest data back if that is due: after each snapshot, and once a day. The future can run beside further
-    /// passes, and its result belongs to [`Archive::record_proof`].
+    /// Returns a future that downloads and replays the newest data, if that is due: after each snapshot, and once a
+    /// day. The future may run concurrently with further passes. Pass its result to [`Archive::record_read_back`].
     #[must_use]
     pub fn proof(&self) -> Option<impl Future<Output = Result<Proof, BackupError>> + Send + use<>> {
         let newest = self.catalog().newest_snapshot()?;
@@ -225,7 +227,7 @@ impl Archive {
         let (newest, lost, at) = (newest.clone(), self.lost.clone(), self.now);
         let lock = self.dir.tree_lock.clone();
         Some(async move {
-            // A restore has only the metadata in the store.
+            // Reload the catalog from the store, as a real restore would.
             let catalog = Catalog::read(&reader.store).await?;
             let snapshot = newest.piece.first_zxid;
             let work = move || {
@@ -237,10 +239,10 @@ impl Archive {
         })
     }
 
-    /// Records the result of [`Archive::proof`]. After damage, the next pass repairs the backup.
+    /// Records the result of [`Archive::read_back_if_due`]. If the read-back found damage, the next pass repairs it.
     ///
     /// # Errors
-    /// The error of the proof, or the store.
+    /// Returns the error of the read-back, or fails if the journal record cannot be written.
     pub async fn record_proof(
         &mut self,
         proof: Result<Proof, BackupError>,
@@ -271,7 +273,8 @@ impl Archive {
     }
 }
 
-/// Replays the newest snapshot with its logs. For a new snapshot, it also reads the logs that lead to it. It blocks.
+/// Replays the newest snapshot and its logs. If that snapshot was never verified, first replays the previous snapshot
+/// and the logs between the two. Blocks.
 fn read_back(
     reader: &Reader,
     catalog: &Catalog,
@@ -293,7 +296,8 @@ fn read_back(
     let previous = position.checked_sub(1).filter(|_| newest.proven.is_none());
     let previous = previous.and_then(|position| catalog.check(position)?.ok());
     match previous.filter(is_readable).map(|check| check.run(reader)) {
-        // A lost object can be repaired. Any other fault there does not concern the newest state.
+        // Return a lost object so that it gets repaired. Other errors in the older chain do not affect the newest
+        // state.
         Some(Err(error)) if error.lost_object().is_some() => return Err(error),
         Some(Err(error)) => warn!("an earlier part of the backup was read back: {error}"),
         Some(Ok(_)) | None => {}

@@ -1,7 +1,8 @@
-//! Checks that an agent may write to a folder: one ensemble, one agent, and the right key.
+//! Checks that an agent may write to a backup folder: the same ensemble, a matching key, and no other live agent.
 //!
-//! A live agent appends a record in each pass. Another agent watches the journal for some passes before it takes over.
-//! Safety does not depend on that wait, because only one agent can create the next record.
+//! The journal doubles as a heartbeat, because a live agent appends a record in every pass. A new agent watches the
+//! journal for a few pass intervals before it takes over. Safety does not depend on that wait: only one agent can
+//! create the next record, which fences off the other.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,18 +17,20 @@ use crate::format::Writer;
 use crate::journal::Journal;
 use crate::succession::{Candidate, Refusal};
 
-/// An agent counts as gone after so many of its passes without a record, and some slack.
+/// Another agent is presumed dead after this many of its pass intervals, plus some slack, without a journal record.
 const PASSES: u32 = 3;
 const SLACK_MAX: Duration = Duration::from_secs(5);
-/// The longest time between passes that a record may claim.
+/// The cap on the pass interval read from another agent's record, which limits the wait before a takeover.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 const POLL_MAX: Duration = Duration::from_secs(1);
 
-/// A file in `dataDir` with the id of a history whose agent was alive beside this restored server.
+/// A marker file in the `dataDir` of a restored server. It holds the id of a history whose original agent was seen
+/// alive, which shows that this server is a copy and must not fork that history.
 const COPY_FILE: &str = "quorate-backup.copy";
 
 impl Archive {
-    /// Prepares a pass: reloads the journal if it has changed, and refuses a server or key that does not fit.
+    /// Prepares a pass: reloads the journal if it has changed in the store, and rejects a server that belongs to
+    /// another ensemble or is behind the backup, and keys that do not match.
     pub(super) async fn admit(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.now = seen.asked_at;
         self.writer.place.ensemble.clone_from(&seen.ensemble_id);
@@ -73,7 +76,8 @@ impl Archive {
         BackupError::OtherEnsemble { url, why }
     }
 
-    /// New keys must include one of the backup's. That tells a rotation from the wrong file.
+    /// Checks that the agent has at least one of an encrypted backup's keys. This distinguishes a key rotation from a
+    /// wrong key file.
     async fn check_keys(&self) -> Result<(), BackupError> {
         let catalog = self.catalog();
         let Some(newest) = catalog.newest_snapshot() else {
@@ -85,7 +89,7 @@ impl Archive {
         let fits = match &self.uploader.keys {
             None => !newest.piece.is_encrypted() && log.is_none(),
             Some(_) if !known.is_empty() => own.iter().any(|key| known.contains(key)),
-            // Format 1 has not recorded the recipients.
+            // Format 1 did not record the public keys, so try to decrypt an object's header instead.
             Some(keys) if newest.piece.is_encrypted() && keys.can_decrypt() => {
                 let reader = Reader::new(self.store().clone(), Some(keys.clone()));
                 reader.has_key_for(log.unwrap_or(&newest.piece)).await?
@@ -107,7 +111,10 @@ impl Archive {
         Ok(())
     }
 
-    /// Takes the folder. A fork waits also in the same place, where a copy can have the names of the original.
+    /// Acquires the backup folder, after waiting to see whether the previous agent is still alive.
+    ///
+    /// An agent with the same host and directory as its predecessor skips the wait, unless it forks the backup: a
+    /// restored copy can have the same names as the original.
     pub(super) async fn acquire(&mut self, is_fork: bool) -> Result<(), BackupError> {
         if self.is_owner {
             return Ok(());
@@ -136,8 +143,8 @@ impl Archive {
         Ok(())
     }
 
-    /// The error after the journal has grown during the wait. A copy remembers the original, or it would take over during
-    /// that agent's next restart.
+    /// Backs off from another agent that has written to the journal during the takeover wait, and returns the error to
+    /// report. A restored copy also writes `COPY_FILE`, or it would take over during the original agent's next restart.
     async fn yield_to(
         &mut self,
         other: &Writer,

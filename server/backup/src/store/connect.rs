@@ -1,4 +1,4 @@
-//! Builds the client of a store from an address and the environment.
+//! Builds the object store client (S3, GCS, Azure or local files) from a URL and environment variables.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use url::Url;
 use super::Store;
 use crate::error::BackupError;
 
-/// The callers retry too, and must be able to report a failure soon.
+/// The time limit for the client's own retries. It is short because callers also retry and must report failures soon.
 const RETRY_MAX: Duration = Duration::from_secs(30);
 const RETRIES: usize = 3;
 
-/// The longest wait for an answer, or for its next bytes. It includes the upload of one part over a slow link.
+/// The timeout for a response or its next bytes. It must allow for uploading one multipart part over a slow link.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 
-/// The variable in which Amazon's tools expect a private CA.
+/// The environment variable in which AWS tools expect the path of a private CA bundle.
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
 
-/// A builder with the address and those variables that it knows.
+/// Creates a client builder for a URL, configured from the environment variables that have one of the given prefixes.
 macro_rules! from_environment {
     ($builder:ty, $prefixes:expr, $url:expr, $options:expr) => {{
         let mut builder = <$builder>::new()
@@ -46,11 +46,12 @@ macro_rules! from_environment {
 }
 
 impl Store {
-    /// Prepares to use the folder at an address, without a request. Credentials and settings are in the environment,
-    /// under the names that `object_store` has for them. `names` resolves hosts, because a static binary has no resolver.
+    /// Creates a client for the folder at `url`, without sending a request. Credentials and settings come from the
+    /// environment variables that `object_store` defines. `resolver` looks up host names, because a static binary has
+    /// no system resolver.
     ///
     /// # Errors
-    /// An invalid address or setting.
+    /// Fails if the URL or a setting is invalid.
     pub fn open(url: &str, names: Arc<dyn DnsResolver>) -> Result<Self, BackupError> {
         let bad = |why: String| BackupError::Address {
             url: url.to_owned(),
@@ -58,7 +59,7 @@ impl Store {
         };
         let parsed = Url::parse(url).map_err(|e| bad(e.to_string()))?;
         let (scheme, folder) = ObjectStoreScheme::parse(&parsed).map_err(|e| bad(e.to_string()))?;
-        // An error says that there is one already.
+        // This fails only if a default crypto provider is already installed, which is fine.
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
         let mut with_checksums = None;
         let client = match scheme {
@@ -105,7 +106,7 @@ fn options(names: Arc<dyn DnsResolver>) -> Result<ClientOptions, BackupError> {
         .with_dns_resolver(names)
         .with_timeout_disabled()
         .with_read_timeout(SILENCE_MAX);
-    // The server's image has no certificates of its own. Those of the system count as well.
+    // Add built-in root CAs, because the server's container image has none. The system's roots are trusted too.
     let roots = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
     let roots = roots.filter_map(|root| Certificate::from_der(root).ok());
     let roots = roots.chain(private_roots()?);

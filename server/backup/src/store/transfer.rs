@@ -1,4 +1,4 @@
-//! Transfers of large objects over links that break.
+//! Resumable downloads and multipart uploads with retries, for large objects on unreliable connections.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use tracing::{debug, warn};
 use super::{Store, lock};
 use crate::error::BackupError;
 
-/// Failures in a row, without progress between them, after which a transfer is given up.
+/// The number of consecutive failures without progress after which a transfer is abandoned.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// Parts that are uploaded at once.
+/// The maximum number of parts of a multipart upload that are in flight at once.
 const PARTS: usize = 4;
 
-/// An object that is being read. After a failure it continues with a ranged request.
+/// A streaming download of one object. After a connection failure, it resumes with a range request.
 pub(crate) struct Download {
     store: Store,
     path: String,
@@ -28,7 +28,7 @@ pub(crate) struct Download {
 }
 
 impl Download {
-    /// The next bytes; `None` at the end.
+    /// Returns the next chunk of the object, or `None` at its end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
         let mut failures = 0;
         while self.offset < self.size {
@@ -61,7 +61,7 @@ impl Download {
 /// A multipart upload. If it is dropped unfinished, [`Store::abort_uploads`] removes its parts.
 pub(crate) struct Upload {
     store: Store,
-    /// `None` once it is complete.
+    /// `None` once the upload has completed, so that `Drop` does not queue it to be aborted.
     upload: Option<Box<dyn MultipartUpload>>,
     parts: FuturesUnordered<UploadPart>,
 }
@@ -86,7 +86,7 @@ impl Upload {
     async fn wait_for(&mut self, in_flight: usize) -> Result<(), BackupError> {
         while self.parts.len() > in_flight {
             if let Err(error) = self.parts.try_next().await {
-                // The next attempt has them.
+                // If the store requires checksums, enable them for the next attempt.
                 self.store.enable_checksums_for(&error);
                 return Err(self.store.wrap(error));
             }
@@ -101,7 +101,7 @@ impl Drop for Upload {
     }
 }
 
-/// Repeats a part whose connection broke, so that the other parts are not lost.
+/// Retries a single part after a connection failure, so that the whole multipart upload need not restart.
 #[derive(Debug)]
 struct RetryParts(Store);
 
@@ -119,7 +119,7 @@ impl RetryPolicy for RetryParts {
 }
 
 impl Store {
-    /// Starts to read an object; `None` if it does not exist.
+    /// Starts downloading an object. Returns `None` if it does not exist.
     pub(crate) async fn download(&self, path: &str) -> Result<Option<Download>, BackupError> {
         let whole = GetOptions::default();
         match self.client().get_opts(&self.path(path), whole).await {
@@ -135,7 +135,7 @@ impl Store {
         }
     }
 
-    /// Starts to write a large object, which appears when it is finished.
+    /// Starts a multipart upload. The object becomes visible only when the upload is finished.
     pub(crate) async fn upload(&self, path: &str) -> Result<Upload, BackupError> {
         let policy = Arc::new(RetryParts(self.clone()));
         let options = PutMultipartOptions::default().with_retry_policy(policy);
@@ -148,7 +148,7 @@ impl Store {
         })
     }
 
-    /// Removes the parts of uploads that failed or were cancelled.
+    /// Aborts the multipart uploads that failed or were cancelled, so that the store deletes their parts.
     pub async fn abort_uploads(&self) {
         let abandoned = std::mem::take(&mut *lock(&self.learned.abandoned));
         for mut upload in abandoned {
@@ -158,7 +158,7 @@ impl Store {
         }
     }
 
-    /// Backs off exponentially after `failures` failures.
+    /// Sleeps for an exponential backoff that grows with `failures`. Returns immediately if `failures` is 0.
     async fn pause(&self, failures: u32) {
         let pause = self.retry_pause * ((1 << failures.min(5)) - 1);
         if !pause.is_zero() {

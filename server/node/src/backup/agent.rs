@@ -1,4 +1,4 @@
-//! `quorate backup run`: one pass after the other, until it is asked to stop.
+//! `quorate backup run`: the agent that runs backup passes in a loop until it is stopped.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -22,25 +22,25 @@ use crate::lifecycle::shutdown;
 use crate::net::listen::listen;
 use crate::net::nonce;
 
-/// Connections to the HTTP port that wait to be accepted.
+/// The listen backlog of the agent's HTTP port.
 const BACKLOG: u32 = 128;
-/// Requests that wait for the same pass.
+/// The capacity of the queue of `POST /v1/backup` requests that wait for the next pass.
 const REQUESTS_MAX: usize = 16;
-/// The pause after a first failure. It doubles up to `--log-every`.
+/// The delay before retrying a failed pass. It doubles with each failure, up to `--log-every`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The pause after a read-back that failed for a reason which a pass does not repair.
+/// The delay before retrying a read-back whose failure the next pass cannot repair by replacing an object.
 const PROOF_PAUSE: Duration = Duration::from_secs(600);
-/// A stop must end before the kubelet's grace period does.
+/// The timeout for the final upload at shutdown, which must finish within the kubelet's termination grace period.
 const STOP_MAX: Duration = Duration::from_secs(20);
-/// How long a server's log may lag behind its commits before that is a failure.
+/// The maximum time to wait for the server's log files to catch up with its committed zxid before a pass fails.
 const LOGGED_MAX: Duration = Duration::from_secs(4);
 const LOGGED_POLL: Duration = Duration::from_millis(200);
-/// The time between two listings of the store.
+/// The interval between two listings of the store, which find lost and expired objects.
 const AUDIT_EVERY: Duration = Duration::from_secs(600);
-/// With `--once`: attempts after transient errors.
+/// The maximum number of attempts with `--once`, which retries after transient errors and lost objects.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// What to back up, and how often.
+/// The arguments of `quorate backup run`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("asked").required(true).args(["admin", "server"])))]
 pub struct RunArguments {
@@ -49,22 +49,22 @@ pub struct RunArguments {
     /// The dataDir of the server
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Its dataLogDir, if it has one
+    /// The dataLogDir of the server, if it has one
     #[arg(long, value_name = "DIR")]
     data_log_dir: Option<PathBuf>,
-    /// URL of its admin port, such as http://127.0.0.1:8080
+    /// URL of the server's admin port, such as http://127.0.0.1:8080
     #[arg(long, value_name = "URL")]
     admin: Option<String>,
-    /// Its client port, for a server of Apache ZooKeeper; it must answer to srvr
+    /// Client port of an Apache ZooKeeper server, instead of --admin; the srvr command must be allowed
     #[arg(long, value_name = "HOST:PORT")]
     server: Option<String>,
-    /// Time between two uploads of the log
+    /// Time between two uploads of new transactions
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = arguments::duration)]
     log_every: Duration,
     /// Time between two snapshots, if there were writes
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = arguments::duration)]
     snapshot_every: Duration,
-    /// For so long, the state of each moment can be restored
+    /// Retention period: how far back any point in time can be restored
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = arguments::duration)]
     keep: Duration,
     /// Encrypt for the age keys in this file
@@ -73,15 +73,15 @@ pub struct RunArguments {
     /// Serve status and metrics over HTTP. 0.0.0.0 includes IPv6
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
-    /// The ensemble was restored from this backup, and replaces the one that wrote it
+    /// The ensemble was restored from this backup and replaces the ensemble that wrote it
     #[arg(long)]
     after_restore: bool,
-    /// Upload what is committed now, and end
+    /// Upload what is committed now, then exit
     #[arg(long)]
     once: bool,
 }
 
-/// The work of one process.
+/// The state of a running backup agent.
 struct Agent {
     asked: Asked,
     reported: Arc<AgentState>,
@@ -93,9 +93,9 @@ struct Agent {
     archive: Option<Archive>,
     proof: Option<JoinHandle<Result<Proof, BackupError>>>,
     proof_after: Instant,
-    /// The error of the last read-back.
+    /// The error message of the last read-back, if it failed.
     unproven: Option<String>,
-    /// The pause after the next failure.
+    /// The backoff delay to use after the next failed pass.
     retry_pause: Duration,
 }
 
@@ -143,7 +143,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
         retry_pause: RETRY_PAUSE,
     };
     if !arguments.once {
-        // The sender must outlive the loop, which takes a closed channel for an endless stream.
+        // Pass the sender too, so that the request channel stays open even without an HTTP listener.
         return agent.run(asked, requests).await;
     }
     let outcome = until_interrupted(agent.once()).await;
@@ -151,7 +151,8 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
     outcome
 }
 
-/// One agent for one data directory. The server locks another directory below.
+/// Locks the data directory against a second agent. The server's own lock is on a subdirectory, so they do not
+/// conflict.
 fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, Failure> {
     match StdFs.lock_dir(data_dir) {
         Ok(Some(lock)) => Ok(Some(lock)),
@@ -170,7 +171,7 @@ fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, Failure> {
 }
 
 impl Agent {
-    /// Asks the server, and brings the backup up to date.
+    /// Queries the server for its committed zxid, and brings the backup up to that zxid.
     async fn pass(&mut self) -> Result<&mut Archive, Failure> {
         let archive = match &mut self.archive {
             Some(archive) => archive,
@@ -196,7 +197,8 @@ impl Agent {
         }
     }
 
-    /// Runs a pass and reports it; returns when the next is due. A fatal error ends the agent.
+    /// Runs one pass, publishes its outcome, and returns the time of the next pass. Returns an error only if it is
+    /// fatal.
     async fn turn(&mut self) -> Result<Instant, Failure> {
         let began = Instant::now();
         let may_prove = self.proof.is_none() && began >= self.proof_after;
@@ -210,7 +212,7 @@ impl Agent {
                 (self.unproven.clone(), began + self.options.log_every)
             }
             Err(Failure::Backup(e)) if e.is_fatal() => return Err(e.into()),
-            // Asking again costs the store nothing.
+            // No backoff: a failed server query sends no requests to the object store.
             Err(e @ Failure::Server(_)) => (Some(e.to_string()), Instant::now() + RETRY_PAUSE),
             Err(e) => {
                 let pause = self.retry_pause.min(self.options.log_every);
@@ -246,7 +248,7 @@ impl Agent {
                     continue;
                 }
             }
-            // The pass covers all requests that arrive before it begins.
+            // One pass serves all upload requests that arrived before it starts.
             while let Ok(request) = asked.try_recv() {
                 waiting.push(request);
             }
@@ -255,7 +257,7 @@ impl Agent {
                 turned = self.turn() => next = turned?,
             }
             for request in waiting {
-                // The client may have gone.
+                // The HTTP client may have disconnected.
                 request.send(()).ok();
             }
         }
@@ -265,7 +267,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Removes unfinished uploads, uploads the last transactions, and gives up the folder.
+    /// Aborts unfinished uploads, uploads the remaining transactions, and releases the backup folder.
     async fn stop(self, seen: Option<&Observation>) {
         let Some(archive) = self.archive else {
             return;
@@ -296,7 +298,7 @@ impl Agent {
         }
     }
 
-    /// Backs up what is committed now, and reads it back if that is due.
+    /// Implements `--once`: backs up everything that is committed now, and verifies it if a read-back is due.
     async fn once(&mut self) -> Result<(), Failure> {
         let mut attempts = 1;
         loop {
@@ -326,7 +328,7 @@ impl Agent {
     }
 }
 
-/// Waits for the end of a task, for ever when there is none.
+/// Waits for the read-back task to finish. Never completes if there is no task.
 async fn ended(
     task: &mut Option<JoinHandle<Result<Proof, BackupError>>>,
 ) -> Result<Proof, BackupError> {

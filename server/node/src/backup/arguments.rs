@@ -1,10 +1,10 @@
-//! Values on the command line.
+//! Parsers for the command-line values of `quorate backup` and `quorate restore`.
 
 use std::time::Duration;
 
 use zk_wire::Zxid;
 
-/// A time such as 30s, 5m, 24h or 14d.
+/// Parses a duration such as 30s, 5m, 24h or 14d.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let unit = |unit: char| match unit {
         's' => Some(1),
@@ -25,7 +25,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A zxid as logs, file names and `quorate status` have it.
+/// Parses a hexadecimal zxid, with or without `0x`, as it appears in logs, file names and `quorate status`.
 pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let zxid = u64::from_str_radix(digits, 16);
@@ -33,7 +33,7 @@ pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
         .map_err(|_| "write it in hexadecimal, such as 0x100000012".into())
 }
 
-/// The path of a znode.
+/// Accepts a znode path if it starts with a slash.
 pub(super) fn znode(text: &str) -> Result<String, String> {
     match text.starts_with('/') {
         true => Ok(text.to_owned()),

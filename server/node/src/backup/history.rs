@@ -1,4 +1,4 @@
-//! `quorate backup history`.
+//! `quorate backup history`: prints the changes to a subtree that a backup's logs contain.
 
 use std::path::PathBuf;
 
@@ -8,18 +8,18 @@ use quorate_backup::{Change, Operation, Start};
 
 use super::{Failure, arguments, print, read, reader};
 
-/// The changes to print.
+/// The arguments of `quorate backup history`.
 #[derive(Debug, Args)]
 pub struct HistoryArguments {
     /// Address of the backup, such as s3://BUCKET/FOLDER
     url: String,
-    /// The top node of the subtree, such as /orders
+    /// Root znode of the subtree, such as /orders
     #[arg(value_parser = arguments::znode)]
     path: String,
     /// Leave out changes before this time, such as "2 hours ago"
     #[arg(long, value_name = "TIME", value_parser = quorate_cli::time::parse)]
     since: Option<Timestamp>,
-    /// Print at most so many of the newest changes
+    /// Maximum number of changes to print; the newest are kept
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     limit: u32,
     /// File with the age key of an encrypted backup
@@ -80,7 +80,7 @@ fn row(change: &Change) -> [String; 6] {
     ]
 }
 
-/// The rows in aligned columns below a header; nothing without rows.
+/// Formats the rows as aligned columns under a header. Returns no lines, not even the header, if there are no rows.
 fn table(rows: &[[String; 6]]) -> Vec<String> {
     let header = ["TIME", "ZXID", "PREVIOUS", "SESSION", "CHANGE", "PATH"].map(str::to_owned);
     let all = || rows.first().map(|_| &header).into_iter().chain(rows);

@@ -1,8 +1,8 @@
-//! Names of stores, resolved as everywhere in this program.
+//! Resolves the host names of object stores with `quorate_dns`, like all other host names in the server.
 
 use quorate_backup::{DnsFuture, DnsResolver};
 
-/// The resolver.
+/// Adapts `quorate_dns` to the resolver interface of the object store client.
 #[derive(Debug)]
 pub(super) struct Names;
 
@@ -10,7 +10,7 @@ impl DnsResolver for Names {
     fn resolve(&self, host: &str) -> DnsFuture {
         let host = host.to_owned();
         Box::pin(async move {
-            // The port is that of the address.
+            // Port 0 is a placeholder: only the IP addresses are used, and the port comes from the store's URL.
             let found = quorate_dns::addresses(&host, 0).await?;
             Ok(found.iter().map(std::net::SocketAddr::ip).collect())
         })

@@ -1,4 +1,4 @@
-//! The agent's status and metrics over HTTP.
+//! The backup agent's HTTP port: status, metrics, liveness, and on-demand uploads.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,23 +16,24 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::error;
 
-/// The agent's state, shared with its HTTP port.
+/// The agent's status and counters, shared with the HTTP handlers.
 #[derive(Debug)]
 pub(super) struct AgentState(Mutex<Published>);
 
 #[derive(Debug)]
 struct Published {
     page: BackupPage,
-    /// The age of the recovery point at `since`. Without a recovery point, the time since the start counts.
+    /// The age of the recovery point at the instant `since`. Without a recovery point, the age counts from the agent's
+    /// start.
     age: Duration,
     since: Instant,
-    /// `None` until the backup has been read.
+    /// The number of missing or damaged objects; `None` until the backup's metadata has been read.
     lost_objects: Option<u64>,
     passes: u64,
     failed_passes: u64,
 }
 
-/// A request to upload everything that is committed now.
+/// A request to upload everything that is committed now. The agent signals the channel when the pass has ended.
 pub(super) type Request = oneshot::Sender<()>;
 
 impl AgentState {
@@ -50,13 +51,13 @@ impl AgentState {
         }))
     }
 
-    /// Publishes the content of the backup.
+    /// Updates the published status from the backup's catalog.
     pub(super) fn update(&self, archive: &Archive) {
         let (catalog, state) = (archive.catalog(), &mut *lock(&self.0));
         let (point, snapshot) = (catalog.recovery_point(), catalog.newest_snapshot());
         let page = &mut state.page;
         if let Some((at, _)) = point.filter(|(at, _)| page.archived_at != Some(*at)) {
-            // From here on it ages by the monotonic clock.
+            // Read the wall clock once per recovery point; after that, its age grows by the monotonic clock.
             state.age = Timestamp::now().duration_since(at).unsigned_abs();
             state.since = Instant::now();
         }
@@ -69,7 +70,7 @@ impl AgentState {
         state.lost_objects = Some(archive.lost_objects() as u64);
     }
 
-    /// Counts a pass and publishes its error; returns whether that has changed.
+    /// Counts a pass and publishes its error, if any. Returns true if the published error changed.
     pub(super) fn count_pass(&self, error: Option<String>) -> bool {
         let mut state = lock(&self.0);
         state.passes += 1;
@@ -85,13 +86,14 @@ impl AgentState {
         let state = lock(&self.0);
         BackupPage {
             behind_seconds: (state.age + state.since.elapsed()).as_secs(),
-            // The operator takes it for health. Before the first success, it may even be another ensemble's.
+            // Hide the recovery point until a pass has succeeded. The operator treats it as a sign of health, and until
+            // then it may even belong to another ensemble's backup.
             archived_at: (state.page.archived_at).filter(|_| state.passes > state.failed_passes),
             ..state.page.clone()
         }
     }
 
-    /// The metrics. Those that are not known yet have no sample.
+    /// Renders the metrics in the Prometheus text format. A metric whose value is not known yet has no sample.
     fn metrics(&self) -> String {
         let (page, state) = (self.page(), lock(&self.0));
         let if_read = |value: u64| state.lost_objects.map(|_| value);
@@ -160,7 +162,7 @@ struct Shared {
     requests: mpsc::Sender<Request>,
 }
 
-/// Answers until the process ends.
+/// Serves `/livez`, `/metrics` and `/v1/backup` until the process exits.
 pub(super) async fn serve(
     listener: TcpListener,
     reported: Arc<AgentState>,

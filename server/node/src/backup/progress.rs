@@ -1,4 +1,4 @@
-//! Shows the progress of a download on stderr: as a bar on a terminal, and otherwise as a line now and then.
+//! Shows download progress on stderr: as a bar on a terminal, and otherwise as periodic lines.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,12 +9,12 @@ use zk_wire::Zxid;
 
 use super::print;
 
-/// The time between two lines, where no bar can be drawn.
+/// The interval between two progress lines when stderr is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Bar {
-    /// The current bar, and when its last line was due.
+    /// The current progress bar, and the time at which it started or last printed a progress line.
     current: Mutex<Option<(ProgressBar, Instant)>>,
 }
 
@@ -53,7 +53,7 @@ impl Progress for Bar {
 }
 
 impl Bar {
-    /// A bar that is dropped unfinished clears its line.
+    /// Drops the current progress bar, which erases it from the terminal if it is unfinished.
     fn clear(&self) {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }

@@ -1,4 +1,4 @@
-//! `quorate restore`.
+//! `quorate restore`: restores a whole data directory, or with `--path` one subtree of a running ensemble.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use zk_wire::Zxid;
 use super::{Failure, arguments, print, reader, subtree, until_interrupted};
 use crate::restore::staged::StagedRequest;
 
-/// What to restore, and where.
+/// The arguments of `quorate restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArguments {
     /// Address of the backup, such as s3://BUCKET/FOLDER; or the data directory of a stopped server, or a snapshot file
@@ -20,13 +20,13 @@ pub struct RestoreArguments {
     /// Data directory to write; it must not have data yet
     #[arg(long, value_name = "DIR", required_unless_present = "path")]
     to: Option<PathBuf>,
-    /// Instead: restore only this subtree, into a running ensemble. Shows a preview unless --yes is given
+    /// Restore only this subtree into a running ensemble, instead of --to. Shows a preview unless --yes is given
     #[arg(long, value_name = "ZNODE", requires = "data_dir", conflicts_with_all = ["to", "bootstrap"])]
     path: Option<String>,
     /// With --path: the dataDir of a running server on this machine
     #[arg(long, value_name = "DIR", conflicts_with = "to")]
     data_dir: Option<PathBuf>,
-    /// With --path: URL of its admin port
+    /// With --path: URL of the server's admin port
     #[arg(
         long,
         value_name = "URL",
@@ -34,10 +34,10 @@ pub struct RestoreArguments {
         conflicts_with = "to"
     )]
     admin: String,
-    /// With --path: make the changes
+    /// With --path: apply the changes instead of showing a preview
     #[arg(long, conflicts_with = "to")]
     yes: bool,
-    /// Restore the state of this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
+    /// Restore the state at this time, such as "2026-07-01 12:00 UTC" or "2 hours ago"
     #[arg(long, value_name = "TIME", conflicts_with = "zxid", value_parser = quorate_cli::time::parse)]
     at: Option<Timestamp>,
     /// Restore the state after this transaction
@@ -52,8 +52,8 @@ pub struct RestoreArguments {
     /// The dataLogDir of a stopped server, if it has one
     #[arg(long, value_name = "DIR")]
     data_log_dir: Option<PathBuf>,
-    /// For an init container: put the state beside the data, where it waits until the ensemble is bootstrapped. Does
-    /// nothing if there is data, or in a pod whose name does not end in -0
+    /// For an init container: stage the restored state in the data directory, to be used when the ensemble is
+    /// bootstrapped. Does nothing if there is data, or in a pod whose name does not end in -0
     #[arg(long)]
     bootstrap: bool,
     /// Name of the pod
@@ -91,7 +91,7 @@ pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Why an init container has nothing to do.
+/// Returns the reason why `--bootstrap` should skip the restore, or `None` if it should restore.
 fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError> {
     if let Some(pod) = pod.filter(|pod| !pod.ends_with("-0")) {
         return Ok(Some(format!("{pod} gets its data from the other servers")));
@@ -106,7 +106,8 @@ fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError>
     })
 }
 
-/// Runs work that can be repeated, and says so after an interruption.
+/// Runs a download that is safe to repeat. After a signal or a transient error, the error tells the user to run it
+/// again.
 async fn download<T>(work: impl Future<Output = Result<T, BackupError>>) -> Result<T, Failure> {
     let advise = |error: BackupError| match error.is_transient() {
         true => Failure::Download(error),
@@ -122,7 +123,8 @@ async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, Fa
         to,
     ))
     .await?;
-    // The first leader takes its epoch from the clock, in seconds. No earlier restore can have started in the next one.
+    // Wait for the next wall-clock second. The first leader derives its epoch from the time in seconds, so this keeps
+    // it from reusing the epoch of an earlier restore.
     let elapsed_ms = Timestamp::now().subsec_millisecond().unsigned_abs();
     tokio::time::sleep(Duration::from_millis(u64::from(1000 - elapsed_ms))).await;
     Ok(restored)
@@ -138,7 +140,8 @@ fn target(arguments: &RestoreArguments) -> Target {
     }
 }
 
-/// An address, or whatever there is at a path.
+/// Classifies the source argument: a backup URL, a local backup directory, a snapshot file, or a server's data
+/// directory.
 fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
     let backup = |url: &str| reader(url, arguments.key_file.as_ref()).map(Origin::Backup);
     if arguments.url.contains("://") {

@@ -1,4 +1,4 @@
-//! What a server says of its committed transactions: ours on the admin port, any on its client port.
+//! Queries a server for its last committed zxid: on Quorate's admin port, or with `srvr` on any server's client port.
 
 use std::time::Duration;
 
@@ -14,23 +14,23 @@ use super::arguments;
 use crate::status::{self, StatusError};
 use quorate_dns::ResolveError;
 
-/// A server that is there answers within this.
+/// The timeout for a `srvr` query, including the name lookup and connection.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Longest answer that is taken, bytes.
+/// The maximum number of bytes read from a `srvr` response.
 const ANSWER_LEN_MAX: u64 = 64 << 10;
-/// The default of the client port.
+/// ZooKeeper's default client port, used if an address has no port.
 const PORT: u16 = 2181;
 
-/// Whom to ask.
+/// The address at which the agent queries the server for its committed zxid.
 #[derive(Debug, Clone)]
 pub(super) enum Asked {
-    /// `http://HOST:PORT` of the admin port.
+    /// The admin port of a Quorate server, as `http://HOST:PORT`.
     Admin(String),
-    /// `HOST:PORT` of the client port, with the four-letter word `srvr`.
+    /// A client port as `HOST:PORT`, queried with the four-letter word `srvr`.
     Client(String),
 }
 
-/// No answer that could be used.
+/// An error from querying the server: it is unreachable, is not serving, or sent an unusable response.
 #[derive(Debug, Error)]
 pub(super) enum AskError {
     #[error("{0:?} is not an address; write HOST:PORT")]
@@ -64,7 +64,7 @@ fn host_and_port(text: &str) -> Result<(&str, u16), AskError> {
     Ok((host, port))
 }
 
-/// `IP:PORT` of an admin port.
+/// Resolves the URL of an admin port to `IP:PORT`.
 pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
     let address = url.trim_start_matches("http://").trim_end_matches('/');
     let (host, port) = host_and_port(address)?;
@@ -74,7 +74,7 @@ pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
 }
 
 impl Asked {
-    /// Asks.
+    /// Queries the server for its last committed zxid and, on the admin port, its ensemble id and tree digest.
     pub(super) async fn ask(&self) -> Result<Observation, AskError> {
         let asked_at = Timestamp::now();
         match self {
@@ -133,7 +133,8 @@ async fn srvr(at: &str) -> Result<String, AskError> {
     ask.await.map_err(failed)
 }
 
-/// The last transaction that a server has applied. While it has a leader, it applies only committed ones.
+/// Parses the last applied zxid from a `srvr` response. A server with a leader applies only committed transactions, so
+/// this fails if the server is read-only or not serving.
 fn committed(at: &str, answer: &str) -> Result<Zxid, AskError> {
     if answer.contains("not currently serving") {
         return Err(AskError::NotServing(at.to_owned()));

@@ -1,4 +1,4 @@
-//! `quorate restore --path`: gives a subtree of an earlier state to a running server.
+//! The client side of `quorate restore --path`: hands a subtree of an earlier state to a running server.
 
 use std::io;
 use std::path::Path;
@@ -15,10 +15,10 @@ use crate::restore::Summary;
 use crate::restore::staged::{Staged, StagedRequest};
 use crate::status;
 
-/// The server gives up by itself when its writes get no answer. This is for one that hangs.
+/// The timeout for the restore request. It only guards against a hung server, which otherwise times out its own writes.
 const ANSWER_MAX: Duration = Duration::from_secs(3600);
 
-/// Has the server restore the subtree, or only compare it, and prints what it says.
+/// Stages the subtree, asks the server to restore or preview it, and prints the server's summary.
 pub(super) async fn restore(
     state: Database,
     request: StagedRequest,

@@ -1,5 +1,5 @@
-//! `inspect compare`: which subtrees of two snapshots differ in nodes or bytes
-//! (`SnapshotComparer`).
+//! `inspect compare`: lists the subtrees whose znode count or data size differs between two snapshots. Mirrors Apache's
+//! `SnapshotComparer`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::InspectError;
 use super::print::Lines;
 use super::progress::Progress;
 
-/// What to compare, and which differences count.
+/// The arguments of `quorate inspect compare`.
 #[derive(Debug, Args)]
 pub struct CompareArguments {
     /// The older snapshot
@@ -34,7 +34,7 @@ pub struct CompareArguments {
     json: bool,
 }
 
-/// Nodes and bytes of each subtree, itself included.
+/// Maps a subtree's (depth, path) to its (znode count, data bytes), both including the subtree's root.
 type Sums = BTreeMap<(usize, String), (u64, u64)>;
 
 fn sums(path: &Path, depth_max: usize) -> Result<Sums, InspectError> {
@@ -103,7 +103,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Result<(), InspectError> {
         if !differs {
             continue;
         }
-        // As in the sums of one snapshot: a node is not below itself.
+        // Exclude the subtree's root from its descendant count, as `inspect snapshot --sum` does.
         let below = |nodes: u64| nodes.saturating_sub(1);
         if arguments.json {
             let side = |(nodes, bytes): &(u64, u64)| json!({"nodes": nodes, "children": below(*nodes), "bytes": bytes});

@@ -1,4 +1,4 @@
-//! `inspect data-dir`: what a start would make of a data directory, with every digest checked.
+//! `inspect data-dir`: loads a data directory read-only, as server startup would, and checks the digests in its log.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use zk_wire::Zxid;
 use super::InspectError;
 use super::print::Lines;
 
-/// Which directory.
+/// The arguments of `quorate inspect data-dir`.
 #[derive(Debug, Args)]
 pub struct DataDirArguments {
     /// The dataDir of zoo.cfg

@@ -1,4 +1,4 @@
-//! `inspect log`: the transactions of one log file or of all in a directory.
+//! `inspect log`: prints and checks the transactions of one log file, or of all log files in a directory.
 
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,10 @@ use super::print::Lines;
 use super::progress::Progress;
 use super::{rewrite, txn_text};
 
-/// What of a log to print or to write.
+/// The arguments of `quorate inspect log`.
 #[derive(Debug, Args)]
 pub struct LogArguments {
-    /// A file log.*, or a directory with such files
+    /// A log.* file, or a directory with such files
     path: PathBuf,
     /// Print one JSON object for each transaction, and one at the end of each file
     #[arg(long)]
@@ -31,8 +31,8 @@ pub struct LogArguments {
     /// Write the log up to this zxid (hex, with or without 0x) to the file given by --out
     #[arg(long, value_name = "ZXID", group = "copies", requires = "out", value_parser = parse_zxid)]
     chop: Option<Zxid>,
-    /// File for the copy, which must not exist yet. Without it --recover writes FILE.fixed; for a log in version-2
-    /// this file is written one directory above, because Apache's servers would read it as a log
+    /// Output file for the copy; it must not exist yet. The default for --recover is FILE.fixed, which for a log in
+    /// version-2 is placed in the parent directory, because Apache servers would read it as a log
     #[arg(long, value_name = "FILE", requires = "copies")]
     out: Option<PathBuf>,
 }
@@ -45,15 +45,15 @@ fn parse_zxid(text: &str) -> Result<Zxid, String> {
         .map_err(|_| format!("{text} is not a zxid"))
 }
 
-/// What a file was found to hold.
+/// The counts, zxid range and problems found by scanning one log file.
 struct Found {
     count: u64,
     damaged: u64,
     first: Option<Zxid>,
     last: Option<Zxid>,
-    /// Places where a transaction is missing.
+    /// The pairs of adjacent zxids between which transactions are missing.
     gaps: Vec<(Zxid, Zxid)>,
-    /// Records with a right checksum that are no transactions.
+    /// The offset and decoding error of each record that has a valid checksum but is not a valid transaction.
     unreadable: Vec<(u64, String)>,
     stopped: u64,
 }
@@ -83,7 +83,7 @@ pub(super) fn run(arguments: &LogArguments) -> Result<(), InspectError> {
     Err(InspectError::Damage(damage.join("\n")))
 }
 
-/// The file itself, or the logs of a directory in their order.
+/// Returns `path` itself if it is a file, or else the log files in that directory (or its `version-2`) in zxid order.
 fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -112,8 +112,8 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
-/// Prints one file; gives what is wrong with it. `before` is the last transaction of the file
-/// before.
+/// Prints and checks one log file, and returns a description of its damage, if any. `before` carries the last zxid from
+/// one file to the next.
 fn one(
     file: &Path,
     arguments: &LogArguments,
@@ -122,7 +122,7 @@ fn one(
 ) -> Result<Option<String>, InspectError> {
     let mut log = match RawLog::open(file) {
         Ok(log) => log,
-        // A crash right after the file was made leaves less than a header.
+        // A crash right after the file was created leaves an incomplete header, which is a torn write and not damage.
         Err(why) => {
             let Ok(LogEnd {
                 torn: Some(torn), ..
@@ -182,7 +182,7 @@ fn one(
     Ok((!wrong.is_empty()).then(|| wrong.join("\n")))
 }
 
-/// What to do about a place where reading ends.
+/// Returns advice for the user about damage that makes the rest of a log unreadable.
 fn remedy(wrong_checksum: bool) -> &'static str {
     if wrong_checksum {
         "`quorate inspect log --recover` writes a copy with correct checksums. If there are other voters, \
@@ -196,8 +196,7 @@ fn remedy(wrong_checksum: bool) -> &'static str {
 }
 
 impl Found {
-    /// What is wrong besides the place where reading ends; `before` is the last transaction of the
-    /// file before.
+    /// Describes the undecodable records and zxid gaps in the file. `before` is the last zxid of the previous file.
     fn problems(&self, name: &str, before: Option<Zxid>) -> Vec<String> {
         let unreadable = self.unreadable.iter().map(|(offset, why)| {
             format!(
@@ -235,7 +234,7 @@ fn records(
         unreadable: Vec::new(),
         stopped: 0,
     };
-    // The transaction before the one that is looked at, when both can be believed.
+    // The zxid of the previous record, if that record was intact. Used to detect gaps.
     let mut trusted: Option<Zxid> = None;
     while let Some(record) = log.next_record()? {
         progress.at(log.offset());
@@ -260,7 +259,7 @@ fn records(
         if let Some(last) = trusted.filter(|last| intact && !follows(*last, zxid)) {
             found.gaps.push((last, zxid));
         }
-        // What a damaged record says about itself is not believed.
+        // Ignore the zxid of a record with a wrong checksum.
         trusted = intact.then_some(zxid);
         found.first = found.first.or(trusted);
         found.last = trusted.or(found.last);
@@ -278,7 +277,7 @@ fn records(
     Ok(found)
 }
 
-/// Whether a transaction may stand behind another one.
+/// Whether `next` may directly follow `last` in a log: it is the next zxid, or any zxid of a later epoch.
 fn follows(last: Zxid, next: Zxid) -> bool {
     last.next() == Some(next) || next.epoch() > last.epoch()
 }

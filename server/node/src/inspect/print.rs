@@ -1,4 +1,4 @@
-//! Lines to standard output, through one buffer.
+//! Buffered line output to stdout, with control characters escaped on a terminal.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use quorate_cli::terminal::{Shape, escaped};
 
-/// Bytes gathered before they are written.
+/// The size of the stdout buffer in bytes.
 const BUFFER_LEN: usize = 64 << 10;
 
-/// Standard output; whoever closed the other end wants no more of this process.
+/// A buffered line writer for stdout. Exits the process if a write fails, for example because the pipe was closed.
 pub(super) struct Lines {
     out: BufWriter<StdoutLock<'static>>,
     is_terminal: bool,
@@ -25,12 +25,12 @@ impl Lines {
         }
     }
 
-    /// For people.
+    /// Writes a line of human-readable text.
     pub(super) fn put(&mut self, line: impl Display) {
         self.write(line, Shape::Lines);
     }
 
-    /// For programs.
+    /// Writes a JSON value on one line.
     pub(super) fn put_json(&mut self, value: &Value) {
         self.write(value, Shape::Json);
     }
@@ -49,7 +49,7 @@ impl Lines {
 
 impl Drop for Lines {
     fn drop(&mut self) {
-        // Nobody is left to tell.
+        // Ignore the error: `drop` cannot return it, and stdout is probably closed.
         self.out.flush().ok();
     }
 }

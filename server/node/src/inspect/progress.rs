@@ -1,18 +1,18 @@
-//! A bar for files that take a while; only on a terminal, and only when the output goes elsewhere.
+//! A progress bar for reading large files, shown only if stderr is a terminal and stdout is redirected.
 
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// Files below this are read before anyone could look at a bar, bytes.
+/// The minimum file size in bytes for a progress bar. Smaller files are read too quickly to need one.
 const LONG: u64 = 64 << 20;
 
-/// How far a file was read.
+/// A progress bar on stderr that shows how much of a file has been read.
 pub(super) struct Progress(ProgressBar);
 
 impl Progress {
-    /// For a file of `len` bytes.
+    /// Creates a progress bar for a file of `len` bytes. The bar is hidden for a small file or without a terminal.
     pub(super) fn new(path: &Path, len: u64) -> Self {
         let visible = len >= LONG && io::stderr().is_terminal() && !io::stdout().is_terminal();
         if !visible {

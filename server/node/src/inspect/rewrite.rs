@@ -1,4 +1,5 @@
-//! Copies of a log: with right checksums, or cut behind a transaction. The original stays as it is.
+//! Writes a copy of a log with corrected checksums (`--recover`) or truncated after a zxid (`--chop`). The original is
+//! never modified.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
@@ -29,11 +30,12 @@ fn finish(out: BufWriter<File>, path: &Path) -> Result<(), InspectError> {
     file.sync_all().map_err(InspectError::io(path))
 }
 
-/// The directory with the logs and snapshots of a server.
+/// The name of the directory that holds a server's logs and snapshots.
 const DATABASE: &str = "version-2";
 
-/// Where a mended copy goes if nobody says so: `FILE.fixed`, as with Apache's `TxnLogToolkit`. But to Apache's servers
-/// `log.N.fixed` is a second `log.N` (`Util.getZxidFromName`), so it is not left among the logs of a database.
+/// Returns the default path of a repaired log: `FILE.fixed`, as in Apache's `TxnLogToolkit`. For a log in `version-2`,
+/// the copy goes to the parent directory, because Apache servers would read `log.N.fixed` as a second `log.N`
+/// (`Util.getZxidFromName`).
 fn mended(path: &Path) -> PathBuf {
     let fixed = |path: &Path| {
         let mut name = path.as_os_str().to_owned();
@@ -48,7 +50,7 @@ fn mended(path: &Path) -> PathBuf {
     }
 }
 
-/// Writes a copy in which the checksum of every record is right.
+/// Writes a copy of a log in which the checksum of every record is recomputed.
 pub(super) fn recover(path: &Path, out: Option<&Path>) -> Result<(), InspectError> {
     let target = out.map_or_else(|| mended(path), Path::to_owned);
     let mut log = RawLog::open(path)?;
@@ -88,7 +90,7 @@ pub(super) fn recover(path: &Path, out: Option<&Path>) -> Result<(), InspectErro
     Ok(())
 }
 
-/// Writes the log up to and with a transaction to a new file.
+/// Copies a log to a new file, up to and including the transaction `through`.
 pub(super) fn chop(path: &Path, through: Zxid, target: &Path) -> Result<(), InspectError> {
     let mut log = RawLog::open(path)?;
     let progress = Progress::new(path, log.len());

@@ -1,4 +1,4 @@
-//! `inspect snapshot`: the nodes, sessions and sums of a snapshot.
+//! `inspect snapshot`: prints and checks the znodes, sessions and subtree totals of a snapshot.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,10 +16,10 @@ use super::progress::Progress;
 use quorate_cli::commands::base64;
 use quorate_cli::stat::date;
 
-/// What of a snapshot to print.
+/// The arguments of `quorate inspect snapshot`.
 #[derive(Debug, Args)]
 pub struct SnapshotArguments {
-    /// A file snapshot.*
+    /// A snapshot.* file
     file: PathBuf,
     /// Print the data of each znode as base64, not only its length
     #[arg(short = 'd', long)]
@@ -38,18 +38,19 @@ pub struct SnapshotArguments {
     depth: usize,
 }
 
-/// Children and bytes of a subtree.
+/// The number of descendants of a znode, and the data bytes of its whole subtree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Sum {
     nodes: u64,
     bytes: u64,
 }
 
-/// What is gathered while nodes go by; bounded by what is asked for, not by the file.
+/// The totals accumulated while a snapshot is streamed. Only sessions and the requested subtree totals are kept in
+/// memory.
 struct Seen {
     nodes: u64,
     bytes: u64,
-    /// Session, time-out and number of ephemerals.
+    /// The timeout in milliseconds and the number of ephemeral znodes of each session.
     sessions: BTreeMap<SessionId, (i32, u64)>,
     sums: BTreeMap<String, Sum>,
 }
@@ -129,7 +130,7 @@ impl Seen {
                 .fold(root.to_owned(), |at, name| format!("{at}/{name}"));
             let sum = self.sums.entry(ancestor).or_default();
             sum.bytes += len;
-            // A node does not count as its own child.
+            // A znode is not counted among its own descendants.
             sum.nodes += u64::from(level < names.len());
         }
     }
@@ -190,7 +191,7 @@ fn node_json(
     node
 }
 
-/// What comes behind the nodes: sessions, sums, and the ends of the file.
+/// Prints the output that follows the znodes: subtree totals, sessions, and the snapshot's digest and last zxid.
 fn finish(lines: &mut Lines, arguments: &SnapshotArguments, seen: &Seen, end: SnapshotEnd) {
     if arguments.json {
         for (path, sum) in &seen.sums {

@@ -1,4 +1,4 @@
-//! A transaction as a line of text, close to Apache's (`TxnLogToolkit`), or as JSON.
+//! Formats a transaction as JSON, or as a line of text close to the output of Apache's `TxnLogToolkit`.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, kind};
 use zk_wire::{Acl, Id};
 
-/// A time as Java prints it in short form.
+/// Formats a time in milliseconds since the Unix epoch in Java's short date style, such as `11/24/26, 7:39:09 PM UTC`.
 fn date(ms: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(ms) {
         Ok(at) => at
@@ -17,7 +17,7 @@ fn date(ms: i64, zone: &TimeZone) -> String {
     }
 }
 
-/// The name of a type of transaction.
+/// Returns the name of a transaction's type, such as `setData`.
 pub(super) fn name(body: &TxnBody) -> &'static str {
     match body.kind() {
         kind::CREATE_SESSION => "createSession",
@@ -46,7 +46,7 @@ fn text(data: Option<&bytes::Bytes>) -> String {
     data.map_or_else(String::new, |d| String::from_utf8_lossy(d).into_owned())
 }
 
-/// An ACL in the text of a create: each entry ends its line, as in Apache's.
+/// Formats the ACL of a create transaction as Apache does, with a newline after each entry.
 fn create_acl(acl: Option<&[Acl]>) -> String {
     let entry = |a: &Acl| format!("{},s{{{}}}\n", a.perms, id(&a.id));
     let entries: Vec<String> = acl.unwrap_or_default().iter().map(entry).collect();
@@ -104,7 +104,7 @@ fn body_text(body: &TxnBody) -> String {
     }
 }
 
-/// The line.
+/// Formats a transaction as text: time, session, cxid, zxid, type and body.
 pub(super) fn line(txn: &Txn, zone: &TimeZone) -> String {
     let header = &txn.header;
     format!(
@@ -156,7 +156,7 @@ fn body_json(body: &TxnBody) -> Value {
     value
 }
 
-/// The object.
+/// Formats a transaction as a JSON object, including its file offset and whether its checksum is valid.
 pub(super) fn to_json(txn: &Txn, offset: u64, intact: bool) -> Value {
     json!({
         "offset": offset,

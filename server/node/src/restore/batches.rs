@@ -1,4 +1,4 @@
-//! Packs the writes of a restore into requests.
+//! Packs the writes of a subtree restore into multi requests of limited size.
 
 use tokio::sync::mpsc::Sender;
 use zk_core::Database;
@@ -6,19 +6,20 @@ use zk_core::db::RestoreStep;
 use zk_wire::client::{Request, RequestHeader};
 use zk_wire::txn::TxnBody;
 
-/// Other clients wait while a batch is applied, so it is small.
+/// The maximum size of a batch in bytes. It is small because other clients wait while a batch is applied.
 const BATCH_LEN_MAX: usize = 16 << 10;
 
-/// Nobody takes the batches any more.
+/// The receiver of the batches was dropped.
 #[derive(Debug)]
 pub(super) struct Stopped;
 
-/// Length of the request with only this write, bytes. In a batch it takes less.
+/// Returns the size in bytes of a request that holds only this write. Inside a batch, the write takes less.
 pub(super) fn request_len(body: &TxnBody) -> usize {
     RequestHeader::LEN + Request::Restore(body.clone()).encode().len()
 }
 
-/// Sends all writes, in requests of `len_max` bytes at most. It blocks.
+/// Plans the restore and sends its writes to a channel, in batches of at most `len_max` bytes. A larger write or a
+/// setACL is sent on its own. Blocks.
 pub(super) fn send(
     present: &Database,
     earlier: &Database,

@@ -1,7 +1,7 @@
-//! How `quorate restore --path` gives a subtree to a running server: as files in its data directory.
+//! Passes a subtree from `quorate restore --path` to a running server, as files in the server's data directory.
 //!
-//! Whoever can write there owns the data anyway, so no password is needed. The request to the admin port has no
-//! arguments: somebody who can only reach the port has no say in what is restored.
+//! Anyone who can write to that directory already controls the data, so no password is needed. The request to the admin
+//! port has no arguments, so a caller who can only reach the port cannot influence what is restored.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, Write};
@@ -16,17 +16,18 @@ const DIRECTORY: &str = "quorate-restore";
 const SNAPSHOT: &str = "subtree";
 const REQUEST: &str = "request.json";
 
-/// The disk keeps this many times the snapshot free: the log needs it for the restore.
+/// The disk space that must remain free after staging, as a multiple of the snapshot's size. The transaction log needs
+/// it for the restore's writes.
 const SPARE_FACTOR: u64 = 2;
 
-/// What to do with the snapshot.
+/// The subtree to restore from the staged snapshot, and whether to only preview the changes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StagedRequest {
     pub(crate) path: String,
     pub(crate) preview: bool,
 }
 
-/// The directory, locked. It is removed when this is dropped.
+/// The locked staging directory of a subtree restore. The directory is removed on drop.
 #[derive(Debug)]
 pub(crate) struct Staged {
     dir: PathBuf,
@@ -34,7 +35,7 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    /// Takes the directory.
+    /// Creates and locks the staging directory. Fails if another restore holds the lock.
     pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
         let dir = data_dir.join(DIRECTORY);
         if !dir.is_dir() {
@@ -43,17 +44,18 @@ impl Staged {
         let busy =
             || io::Error::other("another restore is running; try again when it has finished");
         let lock = StdFs.lock_dir(&dir)?.ok_or_else(busy)?;
-        // A process that was killed may have left its request.
+        // Remove any stale request that a killed process left behind.
         remove(&dir.join(REQUEST))?;
         Ok(Self { dir, _lock: lock })
     }
 
-    /// Where the snapshot belongs.
+    /// Returns the path of the staged snapshot file.
     pub(crate) fn snapshot(&self) -> PathBuf {
         self.dir.join(SNAPSHOT)
     }
 
-    /// Checks that the disk has room for a snapshot of `len` bytes.
+    /// Checks that the disk has space for a snapshot of `len` bytes and for the log records that restoring it will
+    /// write.
     pub(crate) fn check_room(&self, len: u64) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&self.dir)?;
         let (free, needed) = (
@@ -68,7 +70,7 @@ impl Staged {
         Ok(())
     }
 
-    /// Writes both files.
+    /// Writes the snapshot file and then the request file into the staging directory.
     pub(crate) fn put(&self, state: &Database, request: &StagedRequest) -> io::Result<()> {
         self.check_room(state.snapshot_len())?;
         let mut file = BufWriter::new(File::create(self.snapshot())?);
@@ -85,14 +87,15 @@ impl Staged {
 
 impl Drop for Staged {
     fn drop(&mut self) {
-        // The directory, too: one that another user has made would be in the way of the next restore.
+        // Remove the directory as well as its files: if it belongs to another OS user, it would block the next restore.
         if let Err(e) = fs::remove_dir_all(&self.dir) {
             tracing::warn!("cannot remove {}: {e}", self.dir.display());
         }
     }
 }
 
-/// For the server: takes the request, once. Gives it with the snapshot file and its length.
+/// Consumes the staged request on the server side, and returns it with the snapshot's path and size. Fails unless the
+/// staging process still holds its lock.
 pub(crate) fn take(data_dir: &Path) -> io::Result<(StagedRequest, PathBuf, u64)> {
     let dir = data_dir.join(DIRECTORY);
     if StdFs.lock_dir(&dir)?.is_some() {

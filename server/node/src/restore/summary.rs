@@ -1,4 +1,4 @@
-//! What a restore changes, and whether this ensemble can take it.
+//! Summarizes the changes of a subtree restore, and checks that the server's settings allow them.
 
 use serde::{Deserialize, Serialize};
 use zk_core::Database;
@@ -8,13 +8,13 @@ use zk_wire::txn::{CreateKind, TxnBody};
 use super::batches::request_len;
 use crate::config::Settings;
 
-/// Paths that are listed of each kind.
+/// The maximum number of paths listed for each kind of change.
 const LISTED_MAX: usize = 20;
 
-/// Characters that are shown of a path.
+/// The number of characters after which a listed path is truncated.
 const PATH_LEN_MAX: usize = 500;
 
-/// The answer of `/v1/restore`.
+/// The response of `/v1/restore`: the znodes that the restore adds, changes, removes and keeps.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Summary {
     added: Nodes,
@@ -26,12 +26,13 @@ pub(crate) struct Summary {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Nodes {
     count: usize,
-    /// The first ones.
+    /// The first `LISTED_MAX` paths of the znodes counted.
     paths: Vec<String>,
 }
 
 impl Summary {
-    /// Compares the trees; an error says what stands in the way. It blocks.
+    /// Compares the current and the earlier tree. Fails with a message for the user if the restore is not possible.
+    /// Blocks.
     pub(super) fn of(
         present: &Database,
         earlier: &Database,
@@ -72,14 +73,14 @@ impl Summary {
         ]
     }
 
-    /// The numbers, in one line.
+    /// Formats the numbers of added, changed, removed and kept znodes on one line.
     pub(crate) fn counts(&self) -> String {
         self.kinds()
             .map(|(kind, nodes)| format!("{} {kind}", nodes.count))
             .join(", ")
     }
 
-    /// A line for each of the first nodes.
+    /// Formats one line for each listed znode, plus an "and N more" line for each kind whose list is truncated.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (kind, nodes) in self.kinds() {
