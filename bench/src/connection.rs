@@ -1,4 +1,4 @@
-//! One session of the generator: its socket, what is not written or read yet, and what is under way.
+//! One session of the load generator: its socket, its read and write buffers, and its requests in flight.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -13,35 +13,35 @@ use zk_wire::client::{ConnectRequest, ConnectResponse, ErrorCode, OpCode, event}
 use super::request::{PING_XID, Request};
 use quorate_e2e::peers::client::framed;
 
-/// Session time-out that is asked for.
+/// Session timeout that the generator requests.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Longest wait for a new session.
+/// Timeout for the TCP connect and for the session handshake.
 const CONNECT_LIMIT: Duration = Duration::from_secs(30);
 
-/// Room for replies at the beginning; it grows with what comes at once.
+/// Initial size of the read buffer, in bytes. The buffer doubles whenever a read fills it.
 const UNREAD_LEN: usize = 4 << 10;
 
-/// Most that is read at once.
+/// Size in bytes beyond which the read buffer grows only to fit a larger frame.
 const UNREAD_LEN_MAX: usize = 1 << 20;
 
-/// Bytes of a frame's length, and of a reply's header behind it.
+/// Sizes in bytes of a frame's length prefix and of the reply header that follows it.
 const LENGTH_LEN: usize = 4;
 const HEADER_LEN: usize = 16;
 
-/// What a server sent.
+/// A message received from a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
-    /// The reply to the oldest request under way, and the time from which its latency counts.
+    /// The reply to the oldest request in flight.
     Reply {
-        /// ns on the generator's clock.
+        /// Time from which the request's latency is measured, in ns on the generator's clock.
         due: u64,
     },
-    /// A watched node changed.
+    /// A watch notification.
     Event,
 }
 
-/// A request that was not answered yet.
+/// A request that is waiting for its reply.
 #[derive(Debug)]
 struct UnderWay {
     due: u64,
@@ -49,28 +49,28 @@ struct UnderWay {
     op: OpCode,
 }
 
-/// A session whose socket never blocks.
+/// A ZooKeeper session on a non-blocking socket.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
     unread: Vec<u8>,
-    /// Where in `unread` the first byte is that was not looked at, and behind which there are none.
+    /// Start and end of the bytes in `read_buffer` that have been received but not yet parsed.
     filled: (usize, usize),
     unsent: Vec<u8>,
     sent: usize,
     under_way: VecDeque<UnderWay>,
     next_xid: i32,
-    /// When it was last written to, ns on the generator's clock.
+    /// Time of the last write to the socket, in ns on the generator's clock.
     pub written_at: u64,
-    /// Whether its socket was full, and somebody is notified when it is not any more.
+    /// Whether the socket's send buffer was full, so that the poller watches it for writability.
     pub waits_for_room: bool,
 }
 
 impl Connection {
-    /// Opens sessions, several at a time: with three servers each costs a round of the quorum.
+    /// Opens one session per address. The handshakes overlap, because each needs a quorum round trip in an ensemble.
     ///
     /// # Errors
-    /// When a server does not take one.
+    /// Fails if a server is unreachable or refuses the session.
     pub fn open(addresses: &[SocketAddr]) -> Result<Vec<Self>> {
         let request = ConnectRequest {
             last_zxid_seen: Zxid::ZERO,
@@ -115,25 +115,25 @@ impl Connection {
         })
     }
 
-    /// Its socket.
+    /// The underlying socket.
     #[must_use]
     pub fn stream(&self) -> &TcpStream {
         &self.stream
     }
 
-    /// How many requests were not answered yet.
+    /// Number of requests that are waiting for a reply.
     #[must_use]
     pub fn under_way(&self) -> usize {
         self.under_way.len()
     }
 
-    /// Whether there is something to write.
+    /// Whether the write buffer holds unsent bytes.
     #[must_use]
     pub fn has_unsent(&self) -> bool {
         !self.unsent.is_empty()
     }
 
-    /// Puts a request into the buffer; its latency counts from `due`.
+    /// Appends a request to the write buffer. Its latency is measured from `due`.
     pub fn put(&mut self, request: &Request<'_>, due: u64) {
         if matches!(request, Request::Ping) {
             return request.encode(PING_XID, &mut self.unsent);
@@ -145,10 +145,10 @@ impl Connection {
         self.under_way.push_back(UnderWay { due, xid, op });
     }
 
-    /// Writes what the socket takes of the buffer; the rest stays.
+    /// Writes buffered bytes until the socket would block. The remainder stays in the buffer.
     ///
     /// # Errors
-    /// When the connection is lost.
+    /// Fails if the connection is lost.
     pub fn write(&mut self) -> Result<()> {
         while let Some(rest) = self.unsent.get(self.sent..).filter(|rest| !rest.is_empty()) {
             match self.stream.write(rest) {
@@ -163,10 +163,10 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads once what is there.
+    /// Performs one non-blocking read from the socket into the read buffer.
     ///
     /// # Errors
-    /// When the connection is lost.
+    /// Fails if the connection is lost.
     pub fn read(&mut self) -> Result<()> {
         let (begin, end) = self.filled;
         if begin == end {
@@ -195,10 +195,10 @@ impl Connection {
         }
     }
 
-    /// The next of what was read; `None` where nothing whole is left.
+    /// Parses the next buffered message, skipping ping replies. Returns `None` if no complete frame is left.
     ///
     /// # Errors
-    /// When a request was refused, or the bytes are no replies.
+    /// Fails if a reply is malformed, arrives out of order or carries an error code.
     pub fn take_heard(&mut self) -> Result<Option<Heard>> {
         while let Some((xid, error)) = self.take_header()? {
             if xid == event::EVENT_XID.0 {
@@ -211,7 +211,7 @@ impl Connection {
         Ok(None)
     }
 
-    /// Takes the next whole frame and returns its xid and its error.
+    /// Consumes the next complete frame and returns the xid and error code from its header.
     fn take_header(&mut self) -> Result<Option<(i32, i32)>> {
         let unread = self.unread.get(self.filled.0..self.filled.1);
         let Some((length, rest)) = unread.and_then(<[u8]>::split_first_chunk::<LENGTH_LEN>) else {

@@ -1,27 +1,27 @@
-//! What is measured: numbers with a name and a unit, and lines to draw.
+//! Benchmark results: named metrics with units, and data series for charts.
 
 use serde::Serialize;
 
 macro_rules! figures {
     ($($(#[$doc:meta])* $name:ident = $key:literal, $title:literal, $digits:literal;)*) => {
-        /// A number that a measurement yields.
+        /// A metric that a benchmark reports.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Figure { $($(#[$doc])* $name,)* }
 
         impl Figure {
-            /// Its name in JSON.
+            /// The metric's key in the JSON report.
             #[must_use]
             pub fn key(self) -> &'static str {
                 match self { $(Self::$name => $key,)* }
             }
 
-            /// Its name above a column.
+            /// The metric's column heading in the Markdown table.
             #[must_use]
             pub fn title(self) -> &'static str {
                 match self { $(Self::$name => $title,)* }
             }
 
-            /// Digits behind the point that say something.
+            /// Number of decimal places to print.
             #[must_use]
             pub fn digits(self) -> usize {
                 match self { $(Self::$name => $digits,)* }
@@ -31,89 +31,89 @@ macro_rules! figures {
 }
 
 figures! {
-    /// Time from the start of the processes until all serve, s.
+    /// Seconds from starting the server processes until all of them serve requests.
     Started = "seconds_until_served", "start s", 2;
     /// Replies per second.
     Rate = "requests_per_second", "/s", 0;
-    /// The slowest part of a growing tree.
+    /// The lowest create rate of any step while the tree grows, in requests per second.
     SlowestRate = "slowest_requests_per_second", "slowest /s", 0;
-    /// Latency of half of the requests at most, ms.
+    /// Median latency, in ms.
     P50 = "p50_ms", "p50 ms", 2;
-    /// Latency of 99 of 100 requests at most, ms.
+    /// 99th percentile latency, in ms.
     P99 = "p99_ms", "p99 ms", 2;
-    /// Latency of 999 of 1,000 requests at most, ms.
+    /// 99.9th percentile latency, in ms.
     P999 = "p999_ms", "p99.9 ms", 2;
-    /// The longest latency, ms.
+    /// Maximum latency, in ms.
     Max = "max_ms", "max ms", 1;
-    /// The longest time without any reply, ms.
+    /// Longest interval without any reply, in ms.
     Pause = "longest_pause_ms", "longest pause ms", 1;
-    /// Time until the last of many clients was notified of a change, ms.
+    /// Time from a write until the last watching client is notified, in ms.
     LastReported = "last_told_ms", "all told ms", 2;
-    /// Processor time of the servers per request, us.
+    /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
-    /// The time in which the cores of Quorate's servers were locked, as a part of their processor time, percent.
+    /// Time for which Quorate's servers held the core lock, as a percentage of their CPU time.
     Serial = "serial_percent", "serial %", 1;
-    /// Processor time of the servers until they serve, s.
+    /// CPU time that the servers use to start up, in seconds.
     StartTime = "server_cpu_seconds", "server cpu s", 2;
-    /// Resident memory of the largest server at the end, MiB.
+    /// Resident memory of the largest server at the end of the measurement, in MiB.
     Memory = "resident_mib", "MiB", 0;
-    /// The most that one server ever had, MiB.
+    /// Highest peak resident memory of any server, in MiB.
     PeakMemory = "peak_resident_mib", "peak MiB", 0;
-    /// What each server's memory grew by for each node, bytes.
+    /// Growth of a server's resident memory per znode, in bytes.
     NodeMemory = "bytes_per_node", "bytes/node", 0;
-    /// What the memory of all servers grew by for each session, KiB.
+    /// Growth of all servers' combined resident memory per session, in KiB.
     SessionMemory = "kib_per_session", "KiB/session", 1;
-    /// Open files and sockets of all servers at the end.
+    /// Open file descriptors of all servers at the end of the measurement.
     OpenFiles = "open_files", "open files", 0;
-    /// Snapshots that were made meanwhile.
+    /// Number of snapshots written during the measurement.
     Snapshots = "snapshots", "snapshots", 0;
-    /// Processor time of the generator per request, us.
+    /// CPU time of the load generator per request, in microseconds.
     GeneratorTime = "generator_us_per_request", "generator us/request", 1;
-    /// By how much 99 of 100 requests at a fixed rate left too late at most, ms.
+    /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     Late = "sent_late_p99_ms", "sent late p99 ms", 2;
-    /// The share of the processors that neither servers nor generator used, percent.
+    /// Percentage of the machine's CPU capacity used by processes other than the servers and the generator.
     Others = "others_percent", "others %", 0;
 }
 
-/// Numbers of one measurement, in the order of the table.
+/// The metrics of one measurement with their values, in table column order.
 pub type Figures = Vec<(Figure, f64)>;
 
-/// Lines over a common axis.
+/// A line chart: data series that share their axes.
 #[derive(Debug, Clone, Serialize)]
 pub struct Chart {
-    /// What it shows, as a part of a file's name.
+    /// Short name of the chart, used in its title and file name.
     pub name: &'static str,
-    /// The unit to the right.
+    /// Label of the x axis.
     pub x: &'static str,
-    /// The unit upwards.
+    /// Label of the y axis.
     pub y: &'static str,
-    /// Whether a step upwards is a factor.
+    /// Whether the y axis is logarithmic.
     pub logarithmic: bool,
-    /// The lines, the most important one last.
+    /// The data series. The last one is drawn most prominently.
     pub lines: Vec<Line>,
 }
 
-/// One line.
+/// One data series of a chart.
 #[derive(Debug, Clone, Serialize)]
 pub struct Line {
-    /// What it is.
+    /// Label in the chart's legend.
     pub name: &'static str,
-    /// Its points, from left to right.
+    /// The (x, y) points, in ascending order of x.
     pub points: Vec<(f64, f64)>,
 }
 
-/// What one measurement yields.
+/// The result of one measurement.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// What was measured, within a scenario.
+    /// Label of the case within its scenario, such as `10 x 1`.
     pub case: String,
-    /// The numbers.
+    /// The measured metrics and their values.
     pub figures: Figures,
-    /// The lines.
+    /// Charts of the measurement, such as latency over time.
     pub charts: Vec<Chart>,
 }
 
-/// The middle of some values, or the mean of the two in the middle.
+/// Returns the median of `values`, or 0 if the slice is empty.
 #[must_use]
 pub fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();

@@ -1,4 +1,4 @@
-//! The servers of one measurement: started afresh, on a tree of any size, and stopped when dropped.
+//! Runs the servers of one measurement: starts them on a fresh, prepopulated tree and stops them on drop.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,50 +12,51 @@ use super::tree::Trees;
 use super::usage;
 use quorate_e2e::peers::{Ensemble, Kind, Server, Settings, four_letter};
 
-/// Heap of Apache's servers, MiB: that of its start script, which is enough for small trees.
+/// Base JVM heap for Apache servers, in MiB. This is the default of Apache's start script, and suffices for small
+/// trees.
 const HEAP_MIB: u64 = 1_000;
 
-/// What a node may take of it, KiB, with room for garbage.
+/// Additional JVM heap per znode, in KiB, including headroom for garbage.
 const HEAP_KIB_PER_NODE: u64 = 1;
 
-/// What is needed to start servers.
+/// The parameters for running one scenario against one server implementation.
 #[derive(Debug)]
 pub struct Turn<'a> {
-    /// What the person wants.
+    /// The command-line options.
     pub options: &'a Options,
-    /// Where trees come from.
+    /// Cache of generated snapshots that prepopulate the servers.
     pub trees: &'a mut Trees,
-    /// Which servers.
+    /// The server implementation: Quorate or Apache.
     pub kind: Kind,
-    /// How many.
+    /// Number of servers in the ensemble.
     pub servers: usize,
 }
 
-/// Running servers.
+/// A running ensemble under test, with a monitor of its disk usage.
 #[derive(Debug)]
 pub struct Fleet {
-    /// The servers.
+    /// The server processes.
     pub ensemble: Ensemble,
     keeper: Keeper,
-    /// Removed after the servers have stopped.
+    /// The transaction log directory. Declared last, so that it is removed after the servers have stopped.
     _logs: Option<TempDir>,
 }
 
-/// What the servers took so far.
+/// Resource usage of the servers since they started.
 #[derive(Debug, Clone)]
 pub struct Usage {
-    /// Processor time of all of them.
+    /// Total CPU time of all servers.
     pub processor: Duration,
-    /// The time in which the cores were locked; `None` if a server does not say.
+    /// Total time for which the servers held their core locks. `None` if any server does not report this metric.
     pub locked: Option<Duration>,
-    /// Resident memory of each, bytes.
+    /// Resident memory of each server, in bytes.
     pub resident: Vec<u64>,
-    /// The most that one ever had, bytes.
+    /// Highest peak resident memory of any server, in bytes.
     pub peak: u64,
 }
 
 impl Usage {
-    /// By how much the memory of all servers grew since `before`, bytes.
+    /// Growth of the servers' combined resident memory since `before`, in bytes.
     #[must_use]
     pub fn grown(&self, before: &Self) -> f64 {
         let sum = |usage: &Self| usage.resident.iter().sum::<u64>() as f64;
@@ -64,11 +65,11 @@ impl Usage {
 }
 
 impl Fleet {
-    /// Starts servers on a tree with `nodes` nodes that may grow to `nodes_max`; `lines` are further lines of
-    /// their configuration.
+    /// Starts servers on a tree of `nodes` znodes, with a JVM heap sized for `nodes_max`. `lines` are appended to their
+    /// configuration.
     ///
     /// # Errors
-    /// When one does not come up.
+    /// Fails if a server does not start serving.
     pub fn start(
         turn: &mut Turn<'_>,
         nodes: u64,
@@ -76,7 +77,7 @@ impl Fleet {
         lines: Vec<String>,
     ) -> Result<Self> {
         let options = turn.options;
-        // Nothing that a user would not have: durable writes, the interval of snapshots that is the default.
+        // Use production settings: durable writes and, unless overridden, the default snapshot interval.
         let settings = Settings {
             tick: Duration::from_secs(2),
             extra: lines,
@@ -112,16 +113,16 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Where clients find the servers.
+    /// The servers' client addresses.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.ensemble.addresses()
     }
 
-    /// What the servers took so far.
+    /// Samples the servers' CPU and memory usage.
     ///
     /// # Errors
-    /// When one is gone.
+    /// Fails if a server has exited.
     pub fn usage(&mut self) -> Result<Usage> {
         let mut usage = Usage {
             processor: Duration::ZERO,
@@ -144,10 +145,10 @@ impl Fleet {
         Ok(usage)
     }
 
-    /// Open files and sockets of all servers.
+    /// Total number of open file descriptors of all servers.
     ///
     /// # Errors
-    /// When one is gone.
+    /// Fails if a server has exited.
     pub fn open_files(&mut self) -> Result<usize> {
         let servers = self.ensemble.servers.iter_mut();
         servers
@@ -155,16 +156,17 @@ impl Fleet {
             .sum()
     }
 
-    /// How many snapshots there ever were.
+    /// Returns the number of snapshots seen so far, including deleted ones.
     ///
     /// # Errors
-    /// When the servers wrote more than they may.
+    /// Fails if the data directories exceed the `--space` limit.
     pub fn snapshots(&self) -> Result<usize> {
         self.keeper.look()
     }
 }
 
-/// Apache's servers have no such metric, and a server that does not serve shows none.
+/// Reads how long a server has held its core lock. `None` for Apache, which lacks the metric, and for a server that is
+/// not serving.
 fn locked_time(server: &Server) -> Option<Duration> {
     let seconds = four_letter::monitored(server.client_address(), "zk_core_busy_seconds_total");
     Duration::try_from_secs_f64(seconds.ok()?.parse().ok()?).ok()

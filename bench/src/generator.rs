@@ -1,4 +1,4 @@
-//! The load generator: one thread, any number of sessions, each with any number of requests under way.
+//! The load generator: a single-threaded event loop that drives many sessions, each with pipelined requests.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -12,36 +12,36 @@ use super::record::Record;
 use super::request::Request;
 use super::stop;
 
-/// Sessions that are opened at a time; servers have a queue for some more.
+/// Number of concurrent session handshakes, kept below the servers' accept backlog.
 const OPENED_AT_ONCE: usize = 32;
 
-/// A session that was silent for so long gets a ping.
+/// A session that has sent nothing for this long is pinged.
 const SILENCE_MAX: Duration = Duration::from_secs(SESSION_TIMEOUT.as_secs() / 3);
 
-/// Most requests at a fixed rate between two looks at the replies.
+/// Maximum number of fixed-rate requests to send before polling for replies.
 const SENT_AT_ONCE: u64 = 256;
 
-/// How often silent sessions are looked for.
+/// Interval between checks for idle sessions that need a ping.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long the last replies may take.
+/// Timeout for the outstanding replies at the end of a run.
 const REPLY_LIMIT: Duration = Duration::from_secs(120);
 
-/// Decides what is sent.
+/// Supplies the requests that the generator sends.
 pub trait Source {
-    /// The next request of a session.
+    /// Returns the next request for the session with this index.
     fn next(&mut self, session: usize) -> Request<'_>;
 }
 
-/// When requests are sent.
+/// The load model, which decides when requests are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Schedule {
-    /// Each session has so many under way: a reply is followed by the next request.
+    /// Closed loop: each session keeps this many requests in flight, and sends a new one for each reply.
     Closed(usize),
-    /// So many per second, whether the servers answer or not. Latencies count from when a request was to be
-    /// sent, so that a pause counts for each that fell into it.
+    /// Open loop: this many requests per second, regardless of replies. Latency is measured from the scheduled send
+    /// time, which avoids coordinated omission.
     Open(u64),
-    /// The same rate, but each session sends `size` requests at once.
+    /// Open loop in which each session sends `size` requests at once.
     Bursts {
         /// Requests per second.
         rate: u64,
@@ -50,17 +50,17 @@ pub enum Schedule {
     },
 }
 
-/// When to stop.
+/// The limits of a run, which ends when either is reached.
 #[derive(Debug, Clone, Copy)]
 pub struct Until {
-    /// After this time.
+    /// Maximum duration of the run.
     pub time: Duration,
-    /// After so many requests.
+    /// Maximum number of requests to send.
     pub requests: u64,
 }
 
 impl Until {
-    /// After this time, however many requests that are.
+    /// Limits a run by duration only.
     #[must_use]
     pub fn time(time: Duration) -> Self {
         let requests = u64::MAX;
@@ -68,7 +68,7 @@ impl Until {
     }
 }
 
-/// The sessions and the clock that all times are of.
+/// The load generator. Owns the sessions and the clock on which all timestamps are based.
 #[derive(Debug)]
 pub struct Generator {
     clock: Instant,
@@ -78,22 +78,22 @@ pub struct Generator {
     next_ping: u64,
 }
 
-/// What a session heard.
+/// A message that a session received, with its arrival time.
 #[derive(Debug, Clone, Copy)]
 pub struct Received {
     /// Index of the session.
     pub session: usize,
-    /// What the client received.
+    /// The reply or watch notification.
     pub heard: Heard,
-    /// When, ns on the generator's clock.
+    /// Arrival time, in ns on the generator's clock.
     pub at: u64,
 }
 
 impl Generator {
-    /// Opens `sessions` sessions in turn at the addresses.
+    /// Creates a generator with `sessions` sessions, distributed round-robin over `addresses`.
     ///
     /// # Errors
-    /// When a server does not take one.
+    /// Fails if a server is unreachable or refuses a session.
     pub fn connect(addresses: &[SocketAddr], sessions: usize) -> Result<Self> {
         let mut generator = Self {
             clock: Instant::now(),
@@ -106,10 +106,10 @@ impl Generator {
         Ok(generator)
     }
 
-    /// Opens so many more.
+    /// Opens `sessions` additional sessions, distributed round-robin over `addresses`.
     ///
     /// # Errors
-    /// When a server does not take one.
+    /// Fails if a server is unreachable or refuses a session.
     pub fn add(&mut self, addresses: &[SocketAddr], sessions: usize) -> Result<()> {
         let places: Vec<SocketAddr> = addresses.iter().cycle().take(sessions).copied().collect();
         for places in places.chunks(OPENED_AT_ONCE) {
@@ -124,29 +124,29 @@ impl Generator {
         Ok(())
     }
 
-    /// Its time, ns.
+    /// The generator's clock: nanoseconds since it was created.
     #[must_use]
     pub fn now(&self) -> u64 {
         nanos(self.clock.elapsed())
     }
 
-    /// How many sessions there are.
+    /// Number of open sessions.
     #[must_use]
     pub fn sessions(&self) -> usize {
         self.connections.len()
     }
 
-    /// How many requests were not answered yet.
+    /// Number of requests in flight on all sessions.
     #[must_use]
     pub fn under_way(&self) -> usize {
         self.connections.iter().map(Connection::under_way).sum()
     }
 
-    /// Sends what `source` says until it is time to stop, waits for the last replies, and writes down what
-    /// came when.
+    /// Sends requests from `source` until a limit in `until` is reached, then waits for the outstanding replies.
+    /// Latencies are added to `record`.
     ///
     /// # Errors
-    /// When a request fails, or a reply does not come within two minutes.
+    /// Fails if a request fails, or if the outstanding replies do not arrive within two minutes.
     pub fn run(
         &mut self,
         source: &mut impl Source,
@@ -245,10 +245,10 @@ impl Generator {
         }
     }
 
-    /// Waits for the replies that are due.
+    /// Waits for the replies to all requests in flight.
     ///
     /// # Errors
-    /// When one does not come.
+    /// Fails if a request fails, or if the replies do not arrive within two minutes.
     pub fn finish(&mut self, record: &mut Record) -> Result<()> {
         let limit = self.now().saturating_add(nanos(REPLY_LIMIT));
         let mut reported = Vec::new();
@@ -265,19 +265,19 @@ impl Generator {
         Ok(())
     }
 
-    /// Puts a request into the buffer of a session.
+    /// Appends a request to a session's write buffer. Its latency is measured from `due`.
     ///
     /// # Errors
-    /// When there is no such session.
+    /// Fails if the session index is out of range.
     pub fn put(&mut self, session: usize, request: &Request<'_>, due: u64) -> Result<()> {
         self.connection(session)?.put(request, due);
         Ok(())
     }
 
-    /// Writes the buffer of a session; what its socket does not take is written in later turns.
+    /// Flushes a session's write buffer. Bytes that the socket does not accept are written by later calls to `poll`.
     ///
     /// # Errors
-    /// When the connection is lost.
+    /// Fails if the connection is lost.
     pub fn write(&mut self, session: usize) -> Result<()> {
         let now = self.now();
         let connection = self.connection(session)?;
@@ -290,15 +290,15 @@ impl Generator {
         Ok(())
     }
 
-    /// Writes the buffers of all sessions.
+    /// Flushes the write buffers of all sessions.
     ///
     /// # Errors
-    /// As [`Generator::write`].
+    /// Fails if a connection is lost.
     pub fn write_all(&mut self) -> Result<()> {
         (0..self.sessions()).try_for_each(|session| self.write(session))
     }
 
-    /// Writes the buffers of the sessions that the last turn was about.
+    /// Flushes the write buffers of the sessions whose sockets were ready in the last `poll`.
     fn write_ready(&mut self) -> Result<()> {
         for at in 0..self.ready.len() {
             if let Some(Ready { key, .. }) = self.ready.get(at).copied() {
@@ -308,11 +308,11 @@ impl Generator {
         Ok(())
     }
 
-    /// Waits until something comes, but not longer than `until`; puts into `reported` what came, and returns the
-    /// time.
+    /// Runs one iteration of the event loop, waiting at most until the deadline `until`. Replaces the contents of
+    /// `reported` with the received messages, and returns the current time.
     ///
     /// # Errors
-    /// When a connection is lost, a request was refused, or somebody wants it to stop.
+    /// Fails if a connection is lost, a request fails or a stop signal was received.
     pub fn turn(&mut self, until: u64, reported: &mut Vec<Received>) -> Result<u64> {
         stop::check()?;
         reported.clear();
@@ -344,7 +344,7 @@ impl Generator {
         Ok(self.now())
     }
 
-    /// Pings for the sessions that had nothing to say.
+    /// Pings idle sessions so that they do not expire.
     fn keep_sessions(&mut self) -> Result<()> {
         let now = self.now();
         self.next_ping = now.saturating_add(nanos(PING_INTERVAL));
@@ -376,7 +376,7 @@ impl Generator {
     }
 }
 
-/// When request `n` is due at this rate, ns after the first.
+/// Scheduled send time of request `n` at `rate` requests per second, in ns after the first request.
 fn due_after(n: u64, rate: u64) -> u64 {
     let nanos = u128::from(n) * 1_000_000_000 / u128::from(rate.max(1));
     u64::try_from(nanos).unwrap_or(u64::MAX)
@@ -391,7 +391,7 @@ fn record_all(reported: &[Received], record: &mut Record) -> Result<()> {
     Ok(())
 }
 
-/// A duration in ns, as this clock counts.
+/// Converts a duration to nanoseconds, saturating at `u64::MAX`.
 #[must_use]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
@@ -410,8 +410,8 @@ mod tests {
     use crate::traffic::{Job, Traffic};
     use quorate_e2e::peers::client::framed;
 
-    /// Serves one client: gives it a session, and answers its requests, `together` at a time, with a pause
-    /// before the first. Returns how many there were.
+    /// A mock server for one client. Sleeps for `pause` on the first request, and replies in batches of `together`.
+    /// Returns the number of requests received.
     fn serve(listener: &TcpListener, together: usize, pause: Duration) -> usize {
         let (mut stream, _) = listener.accept().unwrap();
         read_frame(&mut stream).unwrap();
@@ -469,7 +469,7 @@ mod tests {
             time: Duration::MAX,
             requests: 1_000,
         };
-        // The server would wait for ever for a request that is not sent before a reply comes.
+        // The server replies in batches of 8, so this hangs unless the generator keeps 8 requests in flight.
         let (record, served) = run(8, Duration::ZERO, Schedule::Closed(8), until);
         assert_eq!((record.replies(), served), (1_000, 1_000));
     }
@@ -478,7 +478,7 @@ mod tests {
     fn a_burst_is_due_at_once() {
         let size = NonZeroU64::new(8).unwrap();
         let schedule = Schedule::Bursts { rate: 100, size };
-        // Bursts are due at 0 and 80 ms. Of evenly spaced requests, only 10 would be.
+        // Two bursts of 8 are scheduled, at 0 and 80 ms. Evenly spaced requests would total only 10.
         let until = Until::time(Duration::from_millis(100));
         let (record, served) = run(1, Duration::ZERO, schedule, until);
         assert_eq!((record.replies(), served), (16, 16));
@@ -490,7 +490,7 @@ mod tests {
         let pause = Duration::from_millis(300);
         let (record, served) = run(1, pause, Schedule::Open(1_000), until);
         assert_eq!((record.replies(), served), (500, 500));
-        // Those of the first 200 ms waited for more than 100.
+        // Requests scheduled in the first 200 ms (40 % of all) waited more than 100 ms.
         assert!(record.quantile(0.61) > 99.0, "{}", record.quantile(0.61));
         assert!(record.max() > 290.0 && record.longest_pause() > 290.0);
     }

@@ -1,10 +1,10 @@
-//! Rates, latencies, processor time and memory of both servers, on the same machine in the same run, taking
-//! turns.
+//! Benchmarks that compare the throughput, latency, CPU time and memory of Quorate and Apache ZooKeeper. The two
+//! implementations alternate on the same machine within one run.
 //!
-//! The generator is one thread for any number of sessions and runs on the machine of the servers; what it
-//! takes of it is small, alike for both, and printed.
+//! The load generator uses one thread for all sessions and shares the machine with the servers. Its CPU usage is small,
+//! similar for both implementations, and included in the report.
 
-// The generator uses epoll and timerfd.
+// Linux only, because the load generator uses epoll and timerfd.
 #![cfg(target_os = "linux")]
 
 pub mod connection;
@@ -36,25 +36,25 @@ use self::tree::Trees;
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 
-/// One measurement and where it belongs.
+/// The result of one measurement, with the parameters that identify it.
 #[derive(Debug)]
 pub struct Run {
-    /// What was measured.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// Size of the ensemble.
+    /// Number of servers in the ensemble.
     pub servers: usize,
-    /// Which server.
+    /// The server implementation: Quorate or Apache.
     pub kind: Kind,
-    /// In which turn, from 1.
+    /// The round number, starting at 1.
     pub round: usize,
-    /// What came out.
+    /// The measured metrics and charts.
     pub outcome: Outcome,
 }
 
-/// Measures everything that is asked for, and shows it; after a failure what there is until then.
+/// Runs the selected scenarios and reports the results. After a failure, reports the results collected so far.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if the options are invalid, a server does not start or a request fails.
 pub fn run(progress: &Progress, options: &Options) -> Result<()> {
     options.check()?;
     stop::on_signals()?;

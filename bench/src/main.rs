@@ -1,4 +1,4 @@
-//! The command line of the benchmarks.
+//! Entry point of the benchmark binary.
 
 #[cfg(target_os = "linux")]
 fn main() -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! One run of the generator with everything that is written down of it.
+//! Runs the load generator and collects the run's latency and resource metrics.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,16 +11,16 @@ use super::generator::{Generator, Schedule, Source, Until};
 use super::record::{Record, Slice};
 use super::usage;
 
-/// Part of the duration that runs before anything is counted.
+/// The unmeasured warm-up lasts for the measurement's duration divided by this number.
 const WARM_UP_DIVISOR: u32 = 5;
 
-/// Into how many parts the time of a run is cut for its chart.
+/// Number of time slices in a run's latency chart.
 const SLICES: u32 = 200;
 
-/// The shortest of these parts.
+/// Minimum length of a time slice in the latency chart.
 const SLICE_MIN: Duration = Duration::from_millis(20);
 
-/// What was taken until a moment, by everybody.
+/// A baseline of the resource usage of the servers, the generator and the machine, taken when a measurement starts.
 #[derive(Debug)]
 pub struct Meter {
     began: Instant,
@@ -31,10 +31,10 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Begins to count.
+    /// Samples the current resource usage as the baseline.
     ///
     /// # Errors
-    /// When a server is gone.
+    /// Fails if a server has exited.
     pub fn new(fleet: &mut Fleet) -> Result<Self> {
         Ok(Self {
             snapshots: fleet.snapshots()?,
@@ -45,10 +45,10 @@ impl Meter {
         })
     }
 
-    /// What `record` says, and what it cost since the meter began.
+    /// Computes the metrics from the latencies in `record` and the resources used since the baseline.
     ///
     /// # Errors
-    /// When a server is gone.
+    /// Fails if a server has exited.
     pub fn figures(&self, fleet: &mut Fleet, record: &Record) -> Result<Figures> {
         let servers = fleet.usage()?;
         let generator = usage::of_thread()?.saturating_sub(self.generator);
@@ -86,10 +86,10 @@ impl Meter {
     }
 }
 
-/// Runs for a while without looking, then measures for `time`.
+/// Runs a warm-up, then measures for `time`.
 ///
 /// # Errors
-/// When a request fails.
+/// Fails if a request fails or a server has exited.
 pub fn measure(
     fleet: &mut Fleet,
     generator: &mut Generator,
@@ -107,7 +107,7 @@ pub fn measure(
     Ok((figures, vec![latency_chart(&record)]))
 }
 
-/// Latencies over the time.
+/// Builds a chart of median and maximum latency over time.
 #[must_use]
 pub fn latency_chart(record: &Record) -> Chart {
     let line = |name, value: fn(Slice) -> f64| Line {
@@ -129,7 +129,7 @@ pub fn latency_chart(record: &Record) -> Chart {
     }
 }
 
-/// Bytes in MiB.
+/// Converts bytes to MiB.
 #[must_use]
 pub fn mib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)

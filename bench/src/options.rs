@@ -1,4 +1,4 @@
-//! What a person can ask of the benchmark, and the bounds of it.
+//! The benchmark's command-line options and their validation.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,42 +10,42 @@ use serde::Serialize;
 use quorate_e2e::cache;
 use quorate_e2e::peers::Kind;
 
-/// What can be measured.
+/// A benchmark scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scenario {
-    /// setData of nodes at random.
+    /// setData on random nodes.
     Set,
-    /// create of new nodes.
+    /// Create new nodes.
     Create,
-    /// getData of nodes at random.
+    /// getData on random nodes.
     Get,
     /// Nine getData for each setData.
     Mixed,
-    /// Create and delete a node in turn, as locks do.
+    /// Alternately create and delete a node, as a lock recipe does.
     Churn,
-    /// setData at a fixed rate on a large tree, while servers make snapshots.
+    /// setData at a fixed rate on a large tree, while the servers take snapshots.
     Steady,
-    /// Create nodes as fast as it goes, up to a size: rate and memory on the way.
+    /// Create nodes as fast as possible up to a target size, sampling throughput and memory.
     Flood,
-    /// Create nodes one at a time: memory of each.
+    /// Create nodes one at a time, measuring memory per node.
     Trickle,
-    /// From the start of the processes until the last node of their data directories is served.
+    /// Time from starting the servers until they serve the whole tree.
     Start,
-    /// setData at the leader while a new follower gets a snapshot; then the leader is killed.
+    /// setData on the leader while a new follower receives a snapshot; then the leader is killed.
     Failover,
-    /// One client with one request at a time: at the leader and through a follower.
+    /// Latency of one client with one request in flight, on the leader and on a follower.
     Latency,
-    /// Memory of sessions that do nothing.
+    /// Memory per idle session.
     Idle,
-    /// One change that many clients watch.
+    /// Time to notify many clients that watch the same node.
     Watch,
-    /// Sixty periods of setData at 70 % of the highest rate, each with a leadership transfer.
+    /// Sixty periods of setData at 70 % of peak throughput, each with a leadership transfer.
     Soak,
 }
 
 impl Scenario {
-    /// Its name on the command line.
+    /// The scenario's name on the command line.
     #[must_use]
     pub fn name(self) -> String {
         let value = self.to_possible_value();
@@ -56,13 +56,13 @@ impl Scenario {
 /// Compares rates, latencies, CPU time and memory of Quorate and Apache ZooKeeper.
 #[derive(Debug, Clone, Parser)]
 pub struct Options {
-    /// What to measure.
+    /// Scenarios to run.
     #[arg(value_enum, default_values = ["set", "create", "get"])]
     pub scenarios: Vec<Scenario>,
-    /// Sizes of ensembles.
+    /// Ensemble sizes.
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     pub servers: Vec<usize>,
-    /// Which servers.
+    /// Server implementations to measure.
     #[arg(
         long,
         value_enum,
@@ -70,67 +70,67 @@ pub struct Options {
         default_value = "apache,quorate"
     )]
     pub kinds: Vec<Kind>,
-    /// Turns of each kind of server; what is shown is the median.
+    /// Number of runs per server implementation; the report shows the median.
     #[arg(long, default_value_t = 2)]
     pub rounds: usize,
-    /// Seconds of each measurement [default: 5, failover: 10, steady: 30, a period of soak: 60].
+    /// Duration of each measurement in seconds [default: 5, failover: 10, steady: 30, each soak period: 60].
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Numbers of clients [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
+    /// Client counts to measure [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
-    /// Requests that each client has under way [default: 1, flood: 50].
+    /// Requests in flight per client [default: 1, flood: 50].
     #[arg(long)]
     pub under_way: Option<usize>,
-    /// Requests per second, whether they are answered or not [default: as many as are answered, steady: 1000].
+    /// Fixed request rate per second, regardless of replies [default: closed loop, steady: 1000].
     #[arg(long)]
     pub rate: Option<u64>,
-    /// Nodes of the tree; more with commas for steady, flood, trickle, start and failover [default: 10000, steady,
-    /// flood, start, failover: 1000000, trickle: 50000].
+    /// Tree sizes in nodes, comma-separated; latency and soak use only the smallest [default: 10000, steady, flood,
+    /// start, failover: 1000000, trickle: 50000].
     #[arg(long, value_delimiter = ',')]
     pub nodes: Vec<u64>,
     /// Bytes of data in each node.
     #[arg(long, default_value_t = 100)]
     pub data: usize,
-    /// Transactions between snapshots, about [default: the servers', steady: 10000].
+    /// Approximate number of transactions between snapshots [default: the server's own, steady: 10000].
     #[arg(long)]
     pub snap_count: Option<u32>,
-    /// Transactions that a server finds in its log when it starts, behind the snapshot.
+    /// Transactions to write to the log before the restart in the start scenario.
     #[arg(long, default_value_t = 50_000)]
     pub logged: u64,
-    /// Longest time for the growth of one tree, seconds.
+    /// Timeout in seconds for growing a tree, and for a server to start or to synchronize.
     #[arg(long, default_value_t = 900)]
     pub limit: u64,
-    /// Heap of each of Apache's servers, MiB [default: 1000, as its start script has it, and 1 KiB for each node].
+    /// JVM heap of each Apache server in MiB [default: 1000, as in Apache's start script, plus 1 KiB per node].
     #[arg(long)]
     pub heap: Option<u64>,
-    /// Where the data directories are made [default: the cache directory; it should be on a disk].
+    /// Parent of the data directories; should be on a real disk [default: the cache directory].
     #[arg(long)]
     pub directory: Option<PathBuf>,
     /// An existing directory for the transaction logs (`dataLogDir`). With /dev/shm, no write waits for the disk
     /// [default: the data directories].
     #[arg(long)]
     pub log_directory: Option<PathBuf>,
-    /// In failover, start the new follower with the lowest priority: on its own machine it would take no processor
-    /// time from the leader.
+    /// In failover, run the new follower at the lowest CPU priority, as if it had its own machine and did not compete
+    /// with the leader.
     #[arg(long)]
     pub nice_follower: bool,
-    /// Most that the data directories of an ensemble may take together, GiB.
+    /// Maximum total size of an ensemble's data directories, in GiB.
     #[arg(long, default_value_t = 20)]
     pub space: u64,
-    /// Write the figures of every round to this file.
+    /// Write the results of every round to this JSON file.
     #[arg(long)]
     pub json: Option<PathBuf>,
-    /// Draw latencies over the time, and other lines, into this directory.
+    /// Write SVG charts, such as latency over time, to this directory.
     #[arg(long)]
     pub plots: Option<PathBuf>,
 }
 
 impl Options {
-    /// Refuses what nobody can measure.
+    /// Validates the options.
     ///
     /// # Errors
-    /// When a number is too small.
+    /// Fails if a count is zero, or if `failover` is combined with fewer than three servers.
     pub fn check(&self) -> Result<()> {
         if self.scenarios.contains(&Scenario::Failover) && self.servers.iter().any(|n| *n < 3) {
             bail!("failover needs at least three servers; add --servers 3");
@@ -150,10 +150,10 @@ impl Options {
         }
     }
 
-    /// Where data directories are made.
+    /// The directory in which data directories are created.
     ///
     /// # Errors
-    /// When there is no cache directory.
+    /// Fails if neither `--directory` nor the cache directory can be resolved.
     pub fn directory(&self) -> Result<PathBuf> {
         match &self.directory {
             Some(directory) => Ok(std::path::absolute(directory)?),
@@ -161,19 +161,19 @@ impl Options {
         }
     }
 
-    /// The duration of one measurement.
+    /// The duration of one measurement: `--seconds`, or `default` seconds.
     #[must_use]
     pub fn time(&self, default: u64) -> Duration {
         Duration::from_secs(self.seconds.unwrap_or(default))
     }
 
-    /// The numbers of clients.
+    /// The client counts to measure: `--clients`, or `default`.
     #[must_use]
     pub fn clients(&self, default: &[usize]) -> Vec<usize> {
         given_or(&self.clients, default)
     }
 
-    /// The sizes of the tree.
+    /// The tree sizes to measure, in ascending order: `--nodes`, or `default`.
     #[must_use]
     pub fn nodes(&self, default: u64) -> Vec<u64> {
         let mut nodes = given_or(&self.nodes, &[default]);
@@ -181,7 +181,7 @@ impl Options {
         nodes
     }
 
-    /// The line of the configuration for the interval of snapshots, if there is one.
+    /// The `snapCount` configuration line from `--snap-count` or `default`. Empty if neither is set.
     #[must_use]
     pub fn snap_line(&self, default: Option<u32>) -> Vec<String> {
         let count = self.snap_count.or(default);

@@ -1,5 +1,5 @@
-//! Waits for many sockets and for a moment at once: epoll and a timer of the kernel, which is exact to some
-//! microseconds where the time-out of epoll counts in milliseconds.
+//! Waits for socket readiness with a precise timeout. Combines epoll, whose timeout has millisecond resolution, with a
+//! timerfd, which is accurate to a few microseconds.
 
 use std::fmt;
 use std::os::fd::{AsFd, OwnedFd};
@@ -14,16 +14,17 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// Most sockets that are reported at once: whichever is reported last waits for the others.
+/// Maximum number of events per `epoll_wait`. Kept small, because the last socket in a batch waits for all the others.
 const EVENTS_MAX: usize = 32;
 
-/// The key of the timer.
+/// The epoll key that identifies the timerfd.
 const TIMER: u64 = u64::MAX;
 
-/// A wait that is longer is left to the time-out of epoll, down to this rest.
+/// Waits shorter than this use the timerfd. Longer waits use epoll's timeout, and wake up early by half of this
+/// duration.
 const EXACT: Duration = Duration::from_millis(10);
 
-/// The sockets and the timer.
+/// An epoll instance with a timerfd for precise timeouts.
 pub struct Poller {
     epoll: OwnedFd,
     timer: OwnedFd,
@@ -37,22 +38,22 @@ impl fmt::Debug for Poller {
     }
 }
 
-/// A socket that can be read or written.
+/// A readiness event for one socket.
 #[derive(Debug, Clone, Copy)]
 pub struct Ready {
-    /// Index of the node.
+    /// The key under which the socket was registered.
     pub key: usize,
-    /// Whether there is something to read, or an error to fetch.
+    /// Whether the socket is readable, closed or has a pending error.
     pub read: bool,
-    /// Whether there is room to write.
+    /// Whether the socket is writable.
     pub write: bool,
 }
 
 impl Poller {
-    /// Waits for nothing yet.
+    /// Creates a poller with no sockets registered.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if the epoll instance or the timerfd cannot be created.
     pub fn new() -> Result<Self> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
@@ -66,19 +67,19 @@ impl Poller {
         })
     }
 
-    /// Tells of this socket, under this key, when it can be read.
+    /// Registers `socket` for read events under `key`.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if `epoll_ctl` fails.
     pub fn add(&self, socket: impl AsFd, key: usize) -> Result<()> {
         let key = EventData::new_u64(u64::try_from(key)?);
         Ok(epoll::add(&self.epoll, socket, key, EventFlags::IN)?)
     }
 
-    /// Tells of it also when it can be written, or not any more.
+    /// Enables or disables write events for a registered socket.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if `epoll_ctl` fails.
     pub fn watch_room(&self, socket: impl AsFd, key: usize, watch: bool) -> Result<()> {
         let key = EventData::new_u64(u64::try_from(key)?);
         let room = if watch {
@@ -90,14 +91,15 @@ impl Poller {
         Ok(epoll::modify(&self.epoll, socket, key, flags)?)
     }
 
-    /// Waits for at most `limit`, perhaps less, and puts into `ready` what can be used.
+    /// Waits for at most `limit` and replaces the contents of `ready` with the ready sockets. May return early with no
+    /// events.
     ///
     /// # Errors
-    /// As the system's.
+    /// Fails if `epoll_wait` or setting the timer fails.
     pub fn wait(&mut self, limit: Duration, ready: &mut Vec<Ready>) -> Result<()> {
         let exact = limit < EXACT && !limit.is_zero();
         if exact || self.armed {
-            // What is set anew has not fired: so nobody needs to read the timer.
+            // Setting a timerfd clears its expiration count, so it never has to be read.
             self.set_timer(if exact { limit } else { Duration::ZERO })?;
         }
         let coarse = Timespec::try_from(limit.saturating_sub(EXACT / 2))?;
@@ -125,7 +127,7 @@ impl Poller {
         Ok(())
     }
 
-    /// Lets the timer fire after `delay`, or never if that is nothing.
+    /// Arms the timer to fire after `delay`, or disarms it if `delay` is zero.
     fn set_timer(&mut self, delay: Duration) -> Result<()> {
         let time = Itimerspec {
             it_interval: Timespec::default(),

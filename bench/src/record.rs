@@ -1,4 +1,4 @@
-//! What one run of the generator saw: latencies, when they were, and the longest pause without a reply.
+//! Latency histograms of one generator run, overall and per time slice, and the longest interval without a reply.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use hdrhistogram::Histogram;
 
 use super::generator::nanos;
 
-/// The range of latencies, ns; what is beyond counts as its end.
+/// Range of the latency histograms, in ns. Values outside it are clamped.
 const LATENCY_MIN: u64 = 1_000;
 const LATENCY_MAX: u64 = 1_000_000_000_000;
 
-/// Most pieces of the time for which latencies are kept apart; the last one takes what comes later.
+/// Maximum number of time slices. The last slice absorbs all later requests.
 const SLICES_MAX: usize = 1_000;
 
-/// Latencies of one run.
+/// The latency statistics of one generator run.
 #[derive(Debug)]
 pub struct Record {
     all: Histogram<u64>,
@@ -26,22 +26,22 @@ pub struct Record {
     longest_pause: u64,
 }
 
-/// The latencies of the requests that were due in one piece of the time.
+/// Latency statistics of the requests scheduled in one time slice.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Slice {
-    /// When it began, seconds after the first request.
+    /// Start of the slice, in seconds after the first request.
     pub at: f64,
-    /// What half of them did not exceed, ms.
+    /// Median latency, in ms.
     pub p50: f64,
-    /// The longest, ms.
+    /// Maximum latency, in ms.
     pub max: f64,
 }
 
 impl Record {
-    /// Keeps latencies apart for each `slice` of the time.
+    /// Creates an empty recorder with one histogram per time slice of length `slice`.
     ///
     /// # Errors
-    /// Never: the bounds are sound.
+    /// Does not fail in practice, because the histogram bounds are valid constants.
     pub fn new(slice: Duration) -> Result<Self> {
         Ok(Self {
             all: Histogram::new_with_bounds(LATENCY_MIN, LATENCY_MAX, 3)?,
@@ -54,21 +54,22 @@ impl Record {
         })
     }
 
-    /// Requests are due from here on; times are ns on one clock. It may go on after a break.
+    /// Starts or resumes recording at `now`, in ns on the generator's clock. The gap before a resume does not count as
+    /// a pause.
     pub fn begin(&mut self, now: u64) {
         self.began.get_or_insert(now);
         self.last_reply = now;
     }
 
-    /// A request that was due at one time left at another.
+    /// Records the send delay of a request that was scheduled for `due` and sent at `now`.
     pub fn sent(&mut self, due: u64, now: u64) {
         self.late.saturating_record(now.saturating_sub(due));
     }
 
-    /// The reply came to a request that was due at `due`.
+    /// Records a reply that arrived at `now` for a request scheduled at `due`.
     ///
     /// # Errors
-    /// Never: the bounds are sound.
+    /// Does not fail in practice, because the histogram bounds are valid constants.
     pub fn reply(&mut self, due: u64, now: u64) -> Result<()> {
         let latency = now.saturating_sub(due);
         self.all.saturating_record(latency);
@@ -86,13 +87,13 @@ impl Record {
         Ok(())
     }
 
-    /// How many replies came.
+    /// Number of replies recorded.
     #[must_use]
     pub fn replies(&self) -> u64 {
         self.all.len()
     }
 
-    /// From the first request to the last reply.
+    /// Time from the first request to the last reply.
     #[must_use]
     pub fn time(&self) -> Duration {
         let began = self.began.unwrap_or(self.last_reply);
@@ -105,31 +106,31 @@ impl Record {
         self.replies() as f64 / self.time().as_secs_f64().max(f64::MIN_POSITIVE)
     }
 
-    /// The latency that this part of the requests did not exceed, ms.
+    /// The latency at the given quantile (0 to 1), in ms.
     #[must_use]
     pub fn quantile(&self, part: f64) -> f64 {
         ms(self.all.value_at_quantile(part))
     }
 
-    /// The longest latency, ms.
+    /// Maximum latency, in ms.
     #[must_use]
     pub fn max(&self) -> f64 {
         ms(self.all.max())
     }
 
-    /// The longest time without any reply, ms.
+    /// Longest interval without any reply, in ms.
     #[must_use]
     pub fn longest_pause(&self) -> f64 {
         ms(self.longest_pause)
     }
 
-    /// By how much 99 of 100 requests at a fixed rate left too late at most, ms.
+    /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     #[must_use]
     pub fn late(&self) -> f64 {
         ms(self.late.value_at_quantile(0.99))
     }
 
-    /// The pieces of the time in which requests were due.
+    /// Latency statistics of each non-empty time slice.
     pub fn slices(&self) -> impl Iterator<Item = Slice> {
         let length = Duration::from_nanos(self.slice).as_secs_f64();
         let numbered = self.slices.iter().enumerate();
@@ -156,7 +157,7 @@ mod tests {
     fn latencies_are_those_of_the_time_in_which_requests_were_due() {
         let mut record = Record::new(Duration::from_millis(100)).unwrap();
         record.begin(1000 * MS);
-        // One request each ms; the server stands still from 100 to 200 ms.
+        // One request per ms; the server stalls from 100 to 200 ms.
         for n in 0..300 {
             let due = (1000 + n) * MS;
             let now = if (100..200).contains(&n) {

@@ -1,4 +1,4 @@
-//! What people and programs get to see of the measurements.
+//! Reports benchmark results as Markdown tables, JSON and SVG charts.
 
 pub mod json;
 pub mod plots;
@@ -11,10 +11,10 @@ use anyhow::{Context, Result};
 
 use super::{Options, Run};
 
-/// Prints the table, and writes the files that are asked for.
+/// Prints the result tables, and writes the JSON file and the charts if the options request them.
 ///
 /// # Errors
-/// When a file cannot be written.
+/// Fails if a file cannot be written.
 pub fn show(options: &Options, runs: &[Run]) -> Result<()> {
     let summaries = summary::of(runs);
     print!("{}", table::markdown(&summaries));

@@ -1,7 +1,7 @@
-//! The few requests that the generator sends, written into a buffer that is used again and again.
+//! Encodes the generator's requests into a reusable buffer, without allocating.
 //!
-//! `zk_wire::client::Request` is for whoever decides what a request means; it owns what it carries, and
-//! that costs more than the whole rest of a request here. The tests hold the two against each other.
+//! `zk_wire::client::Request` owns its path and data, and those allocations would dominate the generator's cost per
+//! request. A test checks that both encoders produce the same bytes.
 
 use zk_wire::client::OpCode;
 use zk_wire::data::perms;
@@ -9,46 +9,46 @@ use zk_wire::data::perms;
 /// The xid of a ping, and of its reply.
 pub const PING_XID: i32 = -2;
 
-/// A request whose parts belong to somebody else.
+/// A client request that borrows its path and data.
 #[derive(Debug, Clone, Copy)]
 pub enum Request<'a> {
-    /// getData.
+    /// A `getData` request.
     Get {
         /// Path of the node.
         path: &'a [u8],
-        /// Set a watch.
+        /// Whether to set a watch.
         watch: bool,
     },
-    /// exists.
+    /// An `exists` request without a watch.
     Exists {
         /// Path of the node.
         path: &'a [u8],
     },
-    /// setData, of any version.
+    /// A `setData` request that matches any version.
     Set {
         /// Path of the node.
         path: &'a [u8],
         /// The new data.
         data: &'a [u8],
     },
-    /// create of a persistent node that anyone may use.
+    /// A `create` request for a persistent node with the open ACL (`world:anyone`).
     Create {
         /// Path of the node.
         path: &'a [u8],
-        /// Its data.
+        /// The node's initial data.
         data: &'a [u8],
     },
-    /// delete, of any version.
+    /// A `delete` request that matches any version.
     Delete {
         /// Path of the node.
         path: &'a [u8],
     },
-    /// Keeps the session.
+    /// A ping, which keeps the session alive.
     Ping,
 }
 
 impl Request<'_> {
-    /// Its operation.
+    /// The request's opcode.
     #[must_use]
     pub fn op(&self) -> OpCode {
         match self {
@@ -61,7 +61,7 @@ impl Request<'_> {
         }
     }
 
-    /// Appends the frame with its length in front.
+    /// Appends the request to `out` as a length-prefixed frame.
     pub fn encode(&self, xid: i32, out: &mut Vec<u8>) {
         let begin = out.len();
         int(out, 0);
@@ -103,13 +103,13 @@ impl Request<'_> {
     }
 }
 
-/// Bytes of the length in front of a frame.
+/// Size of a frame's length prefix, in bytes.
 const LENGTH_LEN: usize = 4;
 
-/// The version that matches each.
+/// The wildcard version, which matches any version of a node.
 const ANY_VERSION: i32 = -1;
 
-/// `flags` of a create.
+/// The `flags` value of a create request for a persistent node.
 const PERSISTENT: i32 = 0;
 
 fn int(out: &mut Vec<u8>, value: i32) {

@@ -1,4 +1,4 @@
-//! What is measured, one file for each kind of scenario.
+//! The benchmark scenarios, one module per type of workload.
 
 pub mod failover;
 pub mod growth;
@@ -17,10 +17,10 @@ use super::fleet::Turn;
 use super::options::Scenario;
 use super::traffic::Job;
 
-/// Lets one kind of server do one scenario.
+/// Runs one scenario against one server implementation.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>, scenario: Scenario) -> Result<Vec<Outcome>> {
     match scenario {
         Scenario::Set => rates::run(turn, Job::Set),

@@ -1,5 +1,5 @@
-//! Keeps the data directories of a measurement within a bound: old snapshots go when it gets tight, as
-//! Apache's `autopurge` does it at most once an hour.
+//! Limits the disk usage of a measurement by deleting old snapshots when space runs low. Apache's `autopurge` is not
+//! enough, because it runs at most once an hour.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,16 +13,16 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 
-/// Snapshots that every server keeps.
+/// Number of newest snapshots to keep per server.
 const KEPT: usize = 2;
 
-/// How often the directories are looked at.
+/// Interval between background checks of disk usage.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Bytes of a block as file systems count them.
+/// Size in bytes of the blocks that `st_blocks` counts.
 const BLOCK_LEN: u64 = 512;
 
-/// Directories with a bound for all of them together.
+/// A set of directories with a limit on their total size.
 #[derive(Debug)]
 pub struct Space {
     directories: Vec<PathBuf>,
@@ -31,7 +31,7 @@ pub struct Space {
 }
 
 impl Space {
-    /// At most `limit` bytes in these directories.
+    /// Limits the total size of `directories` to `limit` bytes.
     #[must_use]
     pub fn new(directories: Vec<PathBuf>, limit: u64) -> Self {
         Self {
@@ -41,11 +41,11 @@ impl Space {
         }
     }
 
-    /// Looks at the directories, removes snapshots that no server needs if more than half of the space is
-    /// used, and returns how many snapshots there ever were.
+    /// Measures disk usage, and deletes old snapshots if it exceeds half of the limit. Returns the number of snapshots
+    /// seen so far, including deleted ones.
     ///
     /// # Errors
-    /// When the bound is exceeded all the same.
+    /// Fails if usage still exceeds the limit, or on an I/O error.
     pub fn look(&mut self) -> Result<usize> {
         let mut used = 0;
         let mut old = Vec::new();
@@ -65,7 +65,7 @@ impl Space {
         if used > self.limit / 2 {
             for (_, file, len) in old {
                 match fs::remove_file(file) {
-                    // Servers remove old ones, too.
+                    // A server may have purged the snapshot already.
                     Err(error) if error.kind() != io::ErrorKind::NotFound => {
                         return Err(error.into());
                     }
@@ -83,7 +83,7 @@ impl Space {
     }
 }
 
-/// Files and what they take; one that goes while it is looked at is none.
+/// Lists the files in `directory` with their allocated size in bytes. Skips files that are deleted during the listing.
 fn files(directory: &Path) -> Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -103,7 +103,7 @@ fn snapshot_zxid(file: &Path) -> Option<u64> {
     u64::from_str_radix(zxid, 16).ok()
 }
 
-/// Looks again and again while something else is done.
+/// Enforces a [`DiskBudget`] periodically on a background thread, until dropped.
 #[derive(Debug)]
 pub struct Keeper {
     space: Arc<Mutex<Space>>,
@@ -112,7 +112,7 @@ pub struct Keeper {
 }
 
 impl Keeper {
-    /// Begins to look.
+    /// Starts the background thread that enforces the disk budget.
     #[must_use]
     pub fn new(space: Space) -> Self {
         let space = Arc::new(Mutex::new(space));
@@ -121,7 +121,7 @@ impl Keeper {
             let (space, done) = (Arc::clone(&space), Arc::clone(&done));
             move || {
                 while !done.load(Ordering::Relaxed) {
-                    // Who measures looks, too, and gets to know of errors there.
+                    // Ignore errors: the measuring thread runs the same check and reports them.
                     drop(look(&space));
                     thread::park_timeout(INTERVAL);
                 }
@@ -134,10 +134,10 @@ impl Keeper {
         }
     }
 
-    /// As [`Space::look`].
+    /// Runs [`DiskBudget::enforce`] now, and returns the number of snapshots seen so far.
     ///
     /// # Errors
-    /// As [`Space::look`].
+    /// Fails if disk usage exceeds the limit, or on an I/O error.
     pub fn look(&self) -> Result<usize> {
         look(&self.space)
     }
@@ -152,7 +152,7 @@ impl Drop for Keeper {
         self.done.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             thread.thread().unpark();
-            // A panic there is printed; there is nothing to add to it.
+            // Ignore a panic of the thread: the panic hook has already printed it.
             drop(thread.join());
         }
     }

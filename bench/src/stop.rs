@@ -1,4 +1,4 @@
-//! Lets a person end a measurement: who is asked to stop stops the servers and removes what they wrote.
+//! Graceful shutdown on SIGINT and SIGTERM, so that an interrupted benchmark stops its servers and removes their data.
 
 use std::process;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,15 +8,15 @@ use anyhow::{Result, bail};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// What a shell says of a process that ended by Ctrl-C.
+/// The conventional exit code after Ctrl-C (128 + SIGINT).
 const INTERRUPTED: i32 = 130;
 
 static ASKED: AtomicBool = AtomicBool::new(false);
 
-/// Takes SIGINT and SIGTERM as a wish from here on, and the second one as an order.
+/// Installs handlers for SIGINT and SIGTERM. The first signal requests a graceful stop; the second exits immediately.
 ///
 /// # Errors
-/// As the system's.
+/// Fails if the handlers cannot be installed.
 pub fn on_signals() -> Result<()> {
     let runtime = Builder::new_current_thread().enable_io().build()?;
     let (mut interrupt, mut terminate) = {
@@ -42,10 +42,10 @@ pub fn on_signals() -> Result<()> {
     Ok(())
 }
 
-/// Fails when somebody asked to stop.
+/// Checks whether the benchmark may continue.
 ///
 /// # Errors
-/// Only then.
+/// Fails if a stop signal has been received.
 pub fn check() -> Result<()> {
     if ASKED.load(Ordering::Relaxed) {
         bail!("stopped by a signal");

@@ -1,46 +1,46 @@
-//! What clients do: an endless row of requests of one kind, or a mix of two.
+//! Workloads: endless request streams of a single operation or a mix of two.
 
 use super::generator::Source;
 use super::request::Request;
 use super::tree;
 
-/// What the clients do.
+/// The mix of operations that the clients send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Job {
-    /// setData of nodes at random.
+    /// `setData` on random nodes.
     Set,
-    /// create of new nodes.
+    /// `create` of new nodes.
     Create,
-    /// getData of nodes at random.
+    /// `getData` on random nodes.
     Get,
-    /// Nine getData for each setData.
+    /// Nine `getData` requests for each `setData`.
     Mixed,
-    /// Create and delete a node in turn, as locks do.
+    /// Each session alternately creates and deletes its own node, as a lock recipe does.
     Churn,
 }
 
-/// One request in so many of [`Job::Mixed`] is a write.
+/// In [`Workload::Mixed`], one in this many requests is a write.
 const READS_PER_WRITE: u64 = 10;
 
-/// The requests, for all sessions.
+/// Generates the requests of a workload for all sessions.
 #[derive(Debug)]
 pub struct Traffic {
-    /// What is done.
+    /// The mix of operations to generate.
     pub job: Job,
-    /// How many nodes the tree has; new ones come behind them.
+    /// Number of nodes in the tree, which is also the index of the next node to create.
     pub nodes: u64,
-    /// How many it had at the beginning: the others may not be there yet.
+    /// Initial number of nodes. Random picks stay below it, because later creates may still be in flight.
     existing: u64,
     count: u64,
     random: u64,
     path: Vec<u8>,
     data: Vec<u8>,
-    /// Which sessions have a node of their own.
+    /// For the churn workload: whether each session's own node currently exists.
     made: Vec<bool>,
 }
 
 impl Traffic {
-    /// Works on a tree with so many nodes.
+    /// Creates a request stream for a tree of `nodes` nodes, with `data_len` bytes per write.
     #[must_use]
     pub fn new(job: Job, nodes: u64, data_len: usize) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl Traffic {
         }
     }
 
-    /// Chooses a node at random (xorshift): the same ones in each run.
+    /// Picks a random node with xorshift and stores its path. The seed is fixed, so every run picks the same nodes.
     fn choose(&mut self) {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;

@@ -1,5 +1,5 @@
-//! Trees of any size: where their nodes are, and snapshots of them in the format that both servers read, so
-//! that nobody has to create millions of nodes before something can be measured.
+//! Generates test trees of any size as snapshot files that both Quorate and Apache can load, so that a benchmark does
+//! not have to create millions of nodes first.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,31 +13,31 @@ use zk_wire::jute::Writer;
 use zk_wire::snapshot::ACL_OPEN_UNSAFE;
 use zk_wire::{Acl, StatPersisted};
 
-/// The node under which everything is.
+/// The root node of the benchmark tree.
 const ROOT: &str = "/bench";
 
-/// Nodes below it, in which the others are spread evenly.
+/// Number of parent nodes under `ROOT`. The leaves are spread evenly across them.
 const PARENTS: u64 = 1_000;
 
-/// The first transaction of the first epoch.
+/// The zxid of the first transaction in epoch 1.
 const FIRST_ZXID: u64 = (1 << 32) + 1;
 
-/// Row of the ACL table for nodes that anyone may use.
+/// Index of the open ACL (`world:anyone`) in the snapshot's ACL table.
 const OPEN: i64 = 1;
 
-/// Bytes that are put together before they are written.
+/// Number of bytes to buffer before writing to the snapshot file.
 const CHUNK_LEN: usize = 1 << 20;
 
-/// "ZKSN", version 2, no database id (`FileSnap`).
+/// The snapshot header as Apache's `FileSnap` writes it: magic "ZKSN", version 2, database id -1.
 const HEADER: [u8; 16] = [
     b'Z', b'K', b'S', b'N', 0, 0, 0, 2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
 ];
 
-/// Length of the path of each node.
+/// Length in bytes to which every leaf's path is padded.
 const PATH_LEN: usize = 60;
 
-/// Writes the path of a node: `/bench/PARENT/NUMBER___`. The padding is at the end, where siblings cannot share it
-/// as a prefix.
+/// Writes the path of leaf number `node` to `out`: `/bench/PARENT/NUMBER___`. The padding comes last, so that prefix
+/// compression cannot share it between siblings.
 pub fn path(node: u64, out: &mut Vec<u8>) {
     out.clear();
     out.extend_from_slice(ROOT.as_bytes());
@@ -48,7 +48,7 @@ pub fn path(node: u64, out: &mut Vec<u8>) {
     out.resize(PATH_LEN, b'_');
 }
 
-/// The path of the last node of a tree of this size.
+/// Returns the path of the last leaf in a tree of `nodes` leaves.
 pub(super) fn last_path(nodes: u64) -> Result<String> {
     path_text(nodes.saturating_sub(1))
 }
@@ -59,7 +59,7 @@ fn path_text(node: u64) -> Result<String> {
     Ok(String::from_utf8(out)?)
 }
 
-/// Writes a number; `write!` takes ten times as long.
+/// Appends `number` in decimal. `write!` would take ten times as long.
 fn digits(mut number: u64, out: &mut Vec<u8>) {
     let begin = out.len();
     loop {
@@ -77,7 +77,7 @@ fn digits(mut number: u64, out: &mut Vec<u8>) {
     out.get_mut(begin..).unwrap_or_default().reverse();
 }
 
-/// Snapshots that were written, one for each size of the tree and of the data.
+/// A cache of generated snapshot files, keyed by node count and data size.
 #[derive(Debug)]
 pub struct Trees {
     directory: TempDir,
@@ -85,10 +85,10 @@ pub struct Trees {
 }
 
 impl Trees {
-    /// Keeps them in `place` as long as they are needed.
+    /// Creates an empty cache in a temporary directory under `parent`, which is removed on drop.
     ///
     /// # Errors
-    /// When nothing can be written there.
+    /// Fails if the directory cannot be created.
     pub fn new(place: &Path) -> Result<Self> {
         let made = fs::create_dir_all(place)
             .and_then(|()| tempfile::Builder::new().prefix("trees-").tempdir_in(place));
@@ -98,10 +98,10 @@ impl Trees {
         })
     }
 
-    /// Puts the snapshot of a tree with so many nodes into an empty data directory.
+    /// Installs the snapshot of a tree with `nodes` nodes in an empty data directory, generating it on first use.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the snapshot cannot be written or linked.
     pub fn plant(&mut self, nodes: u64, data_len: usize, data_directory: &Path) -> Result<()> {
         let name = format!("snapshot.{:x}", last_zxid(nodes));
         let file = match self.written.get(&(nodes, data_len)) {
@@ -118,7 +118,7 @@ impl Trees {
         };
         let version_2 = data_directory.join("version-2");
         fs::create_dir_all(&version_2)?;
-        // Servers write new snapshots and never change one; so all can have the same.
+        // Servers never modify an existing snapshot, so they can all share one file.
         fs::hard_link(&file, version_2.join(name))?;
         Ok(())
     }
@@ -128,7 +128,7 @@ fn last_zxid(nodes: u64) -> u64 {
     FIRST_ZXID + PARENTS + nodes
 }
 
-/// A snapshot file under construction.
+/// A buffered writer for a snapshot file, with a running Adler-32 checksum.
 struct Snapshot {
     file: File,
     adler: Adler32,
@@ -188,7 +188,7 @@ fn write(nodes: u64, data_len: usize, path: &Path) -> Result<()> {
         snapshot.node(&format!("{ROOT}/{parent}"), b"", OPEN, &stat(children)?)?;
     }
     let data = vec![b'x'; data_len];
-    // In the order of the paths, as Quorate writes them; it makes no difference to Apache's servers.
+    // Write the nodes in path order, as Quorate does. The order makes no difference to Apache.
     let mut parents: Vec<u64> = (0..PARENTS).collect();
     parents.sort_by_key(u64::to_string);
     for parent in parents {

@@ -1,4 +1,4 @@
-//! What processes cost, as the kernel accounts it.
+//! Reads CPU time and open file counts from the Linux kernel.
 
 use std::fs;
 use std::time::Duration;
@@ -6,20 +6,21 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use rustix::time::{ClockId, clock_gettime};
 
-/// The unit of `/proc/PID/stat` and `/proc/stat`: `USER_HZ`, a hundredth of a second wherever Linux runs.
+/// The time unit of `/proc/PID/stat` and `/proc/stat`: one `USER_HZ` tick, which is 10 ms on Linux.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The processor time of a process, user and system.
+/// Returns the user plus system CPU time of a process.
 ///
 /// # Errors
-/// When it is gone.
+/// Fails if the process has exited.
 pub fn of_process(id: u32) -> Result<Duration> {
     let path = format!("/proc/{id}/stat");
     let text = fs::read_to_string(&path).with_context(|| format!("no {path}"))?;
     process_time(&text).with_context(|| format!("no times in {path}"))
 }
 
-/// The name of the program may have anything in it; what counts is behind its last parenthesis.
+/// Parses `utime + stime` from `/proc/PID/stat`. Fields are counted from the last parenthesis, because the command name
+/// may contain any character.
 fn process_time(stat: &str) -> Option<Duration> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let mut times = fields.split(' ').skip(11);
@@ -27,10 +28,10 @@ fn process_time(stat: &str) -> Option<Duration> {
     Some(TICK * next()?.checked_add(next()?)?)
 }
 
-/// The open files and sockets of a process.
+/// Returns the number of open file descriptors of a process.
 ///
 /// # Errors
-/// When it is gone.
+/// Fails if the process has exited.
 pub fn open_files(id: u32) -> Result<usize> {
     let path = format!("/proc/{id}/fd");
     Ok(fs::read_dir(&path)
@@ -38,25 +39,25 @@ pub fn open_files(id: u32) -> Result<usize> {
         .count())
 }
 
-/// The processor time of the calling thread.
+/// Returns the CPU time of the calling thread.
 ///
 /// # Errors
-/// Never: a clock does not run backwards.
+/// Does not fail in practice, because the clock is never negative.
 pub fn of_thread() -> Result<Duration> {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Ok(Duration::try_from(time)?)
 }
 
-/// The processor time of everything on the machine.
+/// Returns the busy CPU time of the whole machine, summed over all cores.
 ///
 /// # Errors
-/// When there is no `/proc`.
+/// Fails if `/proc/stat` cannot be read or parsed.
 pub fn of_machine() -> Result<Duration> {
     let text = fs::read_to_string("/proc/stat").context("no /proc/stat")?;
     machine_time(&text).context("no times in /proc/stat")
 }
 
-/// user, nice, system, idle, iowait, irq, softirq, steal: all but the two in which nobody worked.
+/// Sums the first eight CPU time fields of `/proc/stat`, except `idle` and `iowait`.
 fn machine_time(stat: &str) -> Option<Duration> {
     let line = stat.lines().next()?.strip_prefix("cpu ")?;
     let times = line.split_whitespace().map(|time| time.parse::<u64>().ok());

@@ -1,4 +1,5 @@
-//! The book, and checks of the pages: links resolve, commands exist, and texts use the project's terms.
+//! Builds the documentation book, and checks that links resolve, documented commands exist and texts use the project's
+//! terms.
 
 pub mod book;
 pub mod commands;

@@ -1,8 +1,8 @@
-//! The images that replace the official `zookeeper` image, Bitnami's and Confluent's.
+//! Builds the drop-in replacements for the official, Bitnami and Confluent ZooKeeper images.
 //!
-//! They share two layers: a few Debian packages, and the server. The third has the scripts and directories of one
-//! original. Each needs an image of its own because of the declared volumes: a missing one would lose data when a container
-//! is recreated, and an additional one would hide a directory of a mounted volume.
+//! The images share two layers: a few Debian packages, and the server. A third layer has the scripts and directories of
+//! the original. Each original needs its own image because of its `VOLUME` declarations: a missing volume would lose
+//! data when a container is recreated, and an extra one would hide a directory of a mounted volume.
 
 use std::fs;
 use std::path::Path;
@@ -17,30 +17,31 @@ use tar::{Builder, EntryType, Header};
 
 const SUITE: &str = "bookworm";
 
-/// What the charts and health checks of the originals call.
+/// Debian packages with the tools that the original images' Helm charts and health checks call.
 const PACKAGES: &str = "bash,coreutils,grep,hostname,mawk,netcat-openbsd,openssl,sed,util-linux";
 
-/// Records the packages where vulnerability scanners look, and removes the files that come from this machine.
+/// mmdebstrap hook that records the packages for vulnerability scanners, creates command symlinks, and removes
+/// documentation and files copied from the build host.
 const FINISH: &str = r#"set -e; cd "$1"; mkdir -p var/lib/dpkg/status.d
 for p in var/cache/apt/archives/*.deb; do dpkg-deb -f "$p" > "var/lib/dpkg/status.d/$(dpkg-deb -f "$p" Package)"; done
 ln -s bash bin/sh; ln -s nc.openbsd bin/nc; ln -s mawk usr/bin/awk
 rm -rf etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
 
-/// The replacement of one image.
+/// The definition of one drop-in image.
 #[derive(Debug)]
 pub struct Flavor {
-    /// The name of its repository.
+    /// Name of the image's repository.
     pub name: &'static str,
-    /// The original's user, who owns the directories.
+    /// User id of the original image, which owns the directories.
     uid: u64,
     directories: &'static [&'static str],
-    /// Paths in the image, with their files in `deploy/drop-in`.
+    /// Scripts to install, as pairs of path in the image and source file in `deploy/drop-in`.
     scripts: &'static [(&'static str, &'static str)],
-    /// The settings for containers, in the format of an image's config.
+    /// Returns the container settings (entrypoint, environment, volumes, ports) as an OCI image `config` object.
     pub settings: fn() -> Value,
 }
 
-/// All of them.
+/// The drop-in images for the official, Bitnami and Confluent originals.
 pub const FLAVORS: [Flavor; 3] = [
     Flavor {
         name: "quorate-for-official",
@@ -125,7 +126,7 @@ const COMMON_SCRIPTS: [(&str, &str); 2] = [
     ("usr/local/bin/zkServer.sh", "zkServer.sh"),
 ];
 
-/// The shared layers of one architecture.
+/// The layers that all drop-in images of one architecture share.
 #[derive(Debug)]
 pub struct Base {
     architecture: &'static str,
@@ -134,10 +135,11 @@ pub struct Base {
 }
 
 impl Base {
-    /// Downloads the packages for the architecture of this static server binary. Nothing of them is run.
+    /// Builds the shared layers for the architecture of the static binary `server`. The Debian packages are only
+    /// extracted, never executed.
     ///
     /// # Errors
-    /// When the binary cannot be read, or mmdebstrap is missing or fails.
+    /// Fails if the binary cannot be read, or if mmdebstrap is missing or fails.
     pub fn new(server: &Path) -> Result<Self> {
         let binary =
             fs::read(server).with_context(|| format!("cannot read {}", server.display()))?;
@@ -172,14 +174,14 @@ impl Base {
         })
     }
 
-    /// Writes the image of a flavor as an archive.
+    /// Writes the image for `flavor` as an archive to `out`.
     ///
     /// # Errors
-    /// When a script cannot be read, or `out` cannot be written.
+    /// Fails if a script cannot be read or `out` cannot be written.
     pub fn write(&self, flavor: &Flavor, reference: &str, out: &Path) -> Result<()> {
         let mut layer = Builder::new(Vec::new());
         for directory in flavor.directories {
-            // Group 0 is that of users whom the platform assigns.
+            // Writable by group 0, the group of the arbitrary user ids that platforms such as OpenShift assign.
             let mut header = header(0o775, 0);
             header.set_entry_type(EntryType::Directory);
             header.set_uid(flavor.uid);

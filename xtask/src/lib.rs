@@ -1,4 +1,4 @@
-//! Tooling for maintainers: releases, bills of materials, the book, and checks of the documentation.
+//! Maintainer tooling: releases, software bills of materials (SBOMs), the documentation book, and documentation checks.
 
 pub mod docs;
 pub mod drop_in;

@@ -1,4 +1,4 @@
-//! The command line of the maintainers' tooling. The jobs of `./run` call it.
+//! Entry point of the maintainer tooling, which the `./run` recipes call.
 
 use std::path::PathBuf;
 
@@ -8,24 +8,24 @@ use quorate_e2e::progress::Progress;
 use xtask::docs::{self, DOCS};
 use xtask::{release, sbom};
 
-/// Builds releases, bills of materials and the book.
+/// Builds releases, SBOMs and the documentation book.
 #[derive(Parser)]
 enum Job {
-    /// Build, push and sign everything that a release has.
+    /// Build, push and sign all release artifacts.
     Release(release::Release),
     /// Write the images for this machine's architecture as archives, and optionally push them.
     Images(release::Images),
-    /// Write the static plugin for this machine's architecture, with its checksum.
+    /// Build the static kubectl plugin for this machine's architecture, with its checksum.
     Plugin {
         /// The directory to write to.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Write the bills of materials to deploy/sbom.
+    /// Regenerate the software bills of materials in deploy/sbom.
     Sbom,
-    /// Build the book of docs/, and check its links.
+    /// Build the HTML book from docs/, and check its links.
     Book {
-        /// Directory for the book: a new one, or that of an older book.
+        /// Output directory; must be new, empty or a previous build of the book.
         #[arg(long)]
         out: PathBuf,
     },

@@ -1,6 +1,7 @@
-//! A release: images, charts, binaries, Debian packages and manifests, with checksums and signatures.
+//! Builds a release: images, charts, binaries, Debian packages and manifests, with checksums and signatures.
 //!
-//! Everything that a registry can hold is pushed there. The rest is written to a directory, to be published as downloads.
+//! Images and charts are pushed to an OCI registry. The other artifacts are written to a directory, to be published as
+//! downloads.
 
 mod binaries;
 mod charts;
@@ -24,23 +25,23 @@ use self::signer::Signer;
 use crate::drop_in::{Base, FLAVORS};
 use crate::sbom::RELEASED;
 
-/// The version of this checkout.
+/// The version being released, which is the workspace's package version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const SERVER: &str = "quorate";
 const OPERATOR: &str = "quorate-operator";
 const PLUGIN: &str = "kubectl-quorate";
 
-/// The options of a release.
+/// Options of the `release` subcommand.
 #[derive(Debug, clap::Args)]
 pub struct Release {
-    /// Where images and charts are pushed, such as registry.example.com/zookeeper. Log in with `docker login` first.
+    /// Registry to push images and charts to, such as registry.example.com/zookeeper. Log in with `docker login` first.
     #[arg(long)]
     registry: String,
-    /// The registry has no TLS.
+    /// Connect to the registry over plain HTTP, without TLS.
     #[arg(long)]
     plain_http: bool,
-    /// The directory for the downloads: a new one, or that of an older release.
+    /// Output directory for the downloads; must be new, empty or a previous release.
     #[arg(long, value_name = "DIRECTORY")]
     out: PathBuf,
     /// Sign with this cosign key, without a transparency log. By default, cosign signs keyless through Sigstore.
@@ -55,7 +56,7 @@ impl Release {
     /// Builds, pushes and signs the release.
     ///
     /// # Errors
-    /// When a tool is missing, which is checked before anything is compiled, or a step fails.
+    /// Fails if a required tool is missing, which is checked before compiling, or if any step fails.
     pub fn run(&self, progress: &Progress) -> Result<()> {
         let registry = Registry::new(&self.registry, self.plain_http)?;
         let signer = Signer::new(self.key.as_deref(), self.plain_http)?;
@@ -98,7 +99,7 @@ impl Release {
     }
 }
 
-/// Creates `out`, or removes an older release from it, so that the checksums cover only this one.
+/// Creates `out`, or deletes a previous release from it, so that the checksums cover only the new release.
 fn empty(out: &Path) -> Result<()> {
     fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     let marker = out.join(".release");
@@ -113,28 +114,28 @@ fn empty(out: &Path) -> Result<()> {
     Ok(fs::write(marker, "")?)
 }
 
-/// The options of the images for this machine's architecture.
+/// Options of the `images` subcommand, which builds images for the host architecture.
 #[derive(Debug, clap::Args)]
 pub struct Images {
-    /// The directory for the image archives, which `docker load` reads, too.
+    /// Output directory for the image archives, which `docker load` can import.
     #[arg(long, value_name = "DIRECTORY")]
     out: PathBuf,
     /// Push the images to this registry, such as registry.example.com/zookeeper. Log in with `docker login` first.
     #[arg(long, value_name = "REGISTRY")]
     push: Option<String>,
-    /// The registry has no TLS.
+    /// Connect to the registry over plain HTTP, without TLS.
     #[arg(long, requires = "push")]
     plain_http: bool,
-    /// Write the images that replace other ZooKeeper images, instead of the server's and the operator's.
+    /// Build the drop-in replacements for other ZooKeeper images, instead of the server and operator images.
     #[arg(long)]
     drop_in: bool,
 }
 
 impl Images {
-    /// Writes the images, pushes them if that is wanted, and prints where they are.
+    /// Writes the image archives, pushes them if `--push` is set, and prints their locations.
     ///
     /// # Errors
-    /// When the build fails, or the registry refuses an image.
+    /// Fails if the build fails or the registry rejects an image.
     pub fn run(&self, progress: &Progress) -> Result<()> {
         let registry = self
             .push
@@ -143,7 +144,8 @@ impl Images {
         let registry = registry.transpose()?;
         let binaries = Architecture::host()?.compile(progress)?;
         fs::create_dir_all(&self.out)?;
-        // The charts' placeholder, for archives that are imported on the nodes.
+        // Without `--push`, use the charts' default registry name, so that archives imported directly on the nodes
+        // match the charts.
         let prefix = registry.as_ref().map_or("quorate.dev", |to| &to.prefix);
         let publish = |name: &str, write: &dyn Fn(&str, &Path) -> Result<()>| {
             let reference = format!("{prefix}/{name}:{VERSION}");
@@ -171,10 +173,10 @@ impl Images {
     }
 }
 
-/// Writes the static plugin for this machine's architecture, with its checksum.
+/// Builds the static kubectl plugin for the host architecture, and writes it to `out` with its checksum.
 ///
 /// # Errors
-/// When the build fails, or a file cannot be written.
+/// Fails if the build fails or a file cannot be written.
 pub fn plugin(progress: &Progress, out: &Path) -> Result<()> {
     let built = Architecture::host()?.compile(progress)?;
     binaries::write(&[built.path(PLUGIN)], out)?;

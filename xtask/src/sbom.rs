@@ -1,8 +1,9 @@
-//! Which crates are in a binary: a bill of materials in CycloneDX, one for each released binary.
+//! Generates a CycloneDX software bill of materials (SBOM) for each released binary.
 //!
-//! Cargo says what it links: the normal dependencies of the packages that are built together, for the target of the
-//! images, with the features that this gives them. Procedural macros and build scripts run at build time and are in
-//! no binary. The standard library and the C library of the toolchain are not listed, since Cargo does not know them.
+//! The crates come from `cargo tree`: the normal dependencies of the released packages, resolved together for the
+//! images' target so that feature unification matches the release build. Procedural macros and build dependencies are
+//! left out, because they are not linked. The Rust standard library and the C library are not listed, because Cargo
+//! does not report them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -18,20 +19,20 @@ use quorate_e2e::docs::root;
 use quorate_e2e::image::sbom_file as file;
 use quorate_e2e::shell;
 
-/// The released packages, which are built together, with the names of their binaries.
+/// The released packages and the names of their binaries. They are built in one Cargo invocation.
 pub const RELEASED: [(&str, &str); 3] = [
     ("quorate-server", "quorate"),
     ("quorate-operator", "quorate-operator"),
     ("kubectl-quorate", "kubectl-quorate"),
 ];
 
-/// The target of the images; on others, the crates are the same.
+/// The target for which dependencies are resolved. The other released targets link the same crates.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
-/// Writes the bills of all released binaries.
+/// Writes the SBOMs of all released binaries to `deploy/sbom`.
 ///
 /// # Errors
-/// As [`of_package`], and when a file cannot be written.
+/// Fails if [`generate`] fails or a file cannot be written.
 pub fn write_all() -> Result<()> {
     for (package, binary) in RELEASED {
         let file = file(binary);
@@ -41,26 +42,26 @@ pub fn write_all() -> Result<()> {
     Ok(())
 }
 
-/// A crate as Cargo names it.
+/// A crate, identified by name and version.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Crate {
     name: String,
     version: String,
 }
 
-/// What Cargo links.
+/// The graph of linked crates, parsed from `cargo tree`.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Linked {
-    /// The expression of the licence of each crate.
+    /// The SPDX licence expression of each crate.
     licences: BTreeMap<Crate, String>,
-    /// What each crate uses.
+    /// The direct dependencies of each crate.
     uses: BTreeMap<Crate, BTreeSet<Crate>>,
 }
 
-/// Returns the bill of a package as JSON, the same for the same lock file.
+/// Returns the SBOM of `package` as JSON. The output is deterministic for a given lock file.
 ///
 /// # Errors
-/// When Cargo does not say what it links, or a crate names no licence.
+/// Fails if `cargo tree` fails or a crate declares no licence.
 pub fn of_package(package: &str) -> Result<String> {
     let mut cargo = Command::new("cargo");
     cargo.args(["tree", "--locked", "--offline", "--target", TARGET]);
@@ -88,7 +89,7 @@ pub fn of_package(package: &str) -> Result<String> {
     Ok(format!("{}\n", String::from_utf8(json)?.trim_end()))
 }
 
-/// Reads what `cargo tree` prints, the depth before each crate.
+/// Parses the output of `cargo tree --prefix depth`.
 fn read(tree: &str) -> Result<Linked> {
     let mut linked = Linked::default();
     let mut above: Vec<Crate> = Vec::new();
@@ -110,7 +111,7 @@ fn read(tree: &str) -> Result<Linked> {
     Ok(linked)
 }
 
-/// The depth, the crate and its licence in one line.
+/// Parses one line of `cargo tree` output into depth, crate and licence.
 fn entry(line: &str) -> Option<(usize, Crate, &str)> {
     let (what, licence) = line.split_once('|')?;
     let digits = what.bytes().take_while(u8::is_ascii_digit).count();
@@ -121,12 +122,12 @@ fn entry(line: &str) -> Option<(usize, Crate, &str)> {
         name: name.to_owned(),
         version: version.to_owned(),
     };
-    // A crate whose own are listed further up is marked.
+    // Cargo appends `(*)` to a crate whose dependencies it has already listed.
     Some((depth.parse().ok()?, found, licence.trim_end_matches(" (*)")))
 }
 
 impl Linked {
-    /// The bill of the package of this name, with all that it reaches.
+    /// Builds the SBOM of `package` and its transitive dependencies.
     fn bill(&self, package: &str) -> Result<Bom> {
         let of_name = |found: &&Crate| found.name == package;
         let root = self.licences.keys().find(of_name);
@@ -167,7 +168,7 @@ impl Linked {
     fn component(&self, kind: Classification, of: &Crate) -> Result<Component> {
         let mut component = Component::new(kind, &of.name, &of.version, Some(of.reference()));
         let licence = self.licences.get(of).context("a crate without a licence")?;
-        // Some crates write MIT/Apache-2.0, which SPDX does not have.
+        // Parse leniently: some crates declare `MIT/Apache-2.0`, which is not valid SPDX.
         let licence = SpdxExpression::parse_lax(licence.clone())
             .with_context(|| format!("{}: {licence} is no licence", of.name))?;
         component.licenses = Some(Licenses(vec![LicenseChoice::Expression(licence)]));
@@ -186,7 +187,7 @@ impl Crate {
 mod tests {
     use super::*;
 
-    /// A change of what is linked changes the files that the images have.
+    /// The images include the checked-in SBOMs, so these must be regenerated whenever the linked crates change.
     #[test]
     fn bills_on_disk_are_current() {
         for (package, binary) in RELEASED {

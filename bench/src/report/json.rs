@@ -1,4 +1,4 @@
-//! Every figure of every round, for programs.
+//! The JSON report, which contains the raw results of every round.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -14,7 +14,7 @@ use quorate_e2e::peers::apache;
 #[derive(Serialize)]
 struct Document<'a> {
     apache: &'static str,
-    /// The words of the command line.
+    /// The benchmark's command-line arguments.
     arguments: Vec<String>,
     runs: Vec<Entry<'a>>,
 }
@@ -30,10 +30,10 @@ struct Entry<'a> {
     charts: &'a [Chart],
 }
 
-/// Writes the document.
+/// Serializes `runs` as a JSON document.
 ///
 /// # Errors
-/// When a figure is no number.
+/// Fails if serialization fails.
 pub fn text(runs: &[Run]) -> Result<String> {
     let runs = runs.iter().map(|run| Entry {
         scenario: run.scenario,

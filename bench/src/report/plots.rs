@@ -1,4 +1,4 @@
-//! Lines of both kinds of servers in one picture.
+//! Draws SVG charts that overlay the results of Quorate and Apache.
 
 use std::path::Path;
 
@@ -10,19 +10,19 @@ use super::summary::Summary;
 use crate::figure::{Chart, Line};
 use quorate_e2e::peers::Kind;
 
-/// Width and height of a picture.
+/// Width and height of a chart, in pixels.
 const SIZE: (u32, u32) = (1000, 420);
 
-/// The least that a logarithmic axis shows.
+/// Lowest value shown on a logarithmic axis.
 const LEAST: f64 = 0.01;
 
-/// A line with the kind of server that it is of.
+/// A data series with its server implementation and its opacity.
 type Drawn<'a> = (Kind, &'a Line, f64);
 
-/// Draws each chart of a case into a file of its own: `SCENARIO-SERVERS-CASE-CHART.svg`.
+/// Draws each chart of a case to its own file, `SCENARIO-SERVERS-CASE-CHART.svg`.
 ///
 /// # Errors
-/// When a file cannot be written.
+/// Fails if a file cannot be written.
 pub fn draw(summary: &Summary<'_>, directory: &Path) -> Result<()> {
     let charts = |kind: usize| -> &[Chart] {
         let rounds = summary.kinds.get(kind);
@@ -32,7 +32,7 @@ pub fn draw(summary: &Summary<'_>, directory: &Path) -> Result<()> {
         let mut lines: Vec<Drawn<'_>> = Vec::new();
         for (at, rounds) in summary.kinds.iter().enumerate() {
             let own = charts(at).get(number).map_or(&[][..], |chart| &chart.lines);
-            // The last line is the one to look at.
+            // Opacity increases with each series, so that the last one stands out.
             let strengths = (1..).map(|n| f64::from(n) / own.len().max(1) as f64);
             lines.extend(
                 own.iter()
@@ -122,7 +122,7 @@ where
     Ok(())
 }
 
-/// What every file system and every shell takes.
+/// Turns `text` into an SVG file name that is safe in any file system and shell.
 fn file_name(text: &str) -> String {
     let keep = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
     let name: String = text.chars().map(keep).collect();

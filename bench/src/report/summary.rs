@@ -1,36 +1,36 @@
-//! The rounds of each case together: medians, and the round that is nearest to them.
+//! Aggregates the rounds of each case into medians, and picks a representative round.
 
 use crate::Run;
 use crate::figure::{Figure, Figures, median};
 use crate::options::Scenario;
 use quorate_e2e::peers::Kind;
 
-/// One case, with what each kind of server did.
+/// The aggregated results of one case for each server implementation.
 #[derive(Debug)]
 pub struct Summary<'a> {
-    /// What was measured.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// Size of the ensemble.
+    /// Number of servers in the ensemble.
     pub servers: usize,
-    /// What exactly.
+    /// Label of the case within its scenario, such as `10 x 1`.
     pub case: &'a str,
-    /// The kinds in the order of their turns.
+    /// Results per server implementation, in the order in which they ran.
     pub kinds: Vec<Rounds<'a>>,
 }
 
-/// What one kind of server did.
+/// The results of one server implementation, aggregated over all rounds of a case.
 #[derive(Debug)]
 pub struct Rounds<'a> {
-    /// Its kind.
+    /// The server implementation: Quorate or Apache.
     pub kind: Kind,
-    /// The median of each figure.
+    /// The median of each metric over all rounds.
     pub medians: Figures,
-    /// The round whose first figure is nearest to the median.
+    /// The representative round: the one whose first metric is closest to that metric's median.
     pub typical: &'a Run,
 }
 
 impl Rounds<'_> {
-    /// The median of a figure, if it was measured.
+    /// The median of `figure`, or `None` if it was not measured.
     #[must_use]
     pub fn median(&self, figure: Figure) -> Option<f64> {
         let found = self.medians.iter().find(|(of, _)| *of == figure);
@@ -38,7 +38,7 @@ impl Rounds<'_> {
     }
 }
 
-/// Puts together what belongs together, in the order in which it was measured.
+/// Groups runs by scenario, ensemble size and case, keeping the order in which they were measured.
 #[must_use]
 pub fn of(runs: &[Run]) -> Vec<Summary<'_>> {
     let mut summaries: Vec<Summary<'_>> = Vec::new();

@@ -1,4 +1,4 @@
-//! The medians as tables in Markdown, one for each scenario, that can be read as they are.
+//! Formats the medians as Markdown tables, one per scenario, aligned to be readable as plain text.
 
 use std::thread;
 
@@ -6,10 +6,10 @@ use super::summary::Summary;
 use crate::figure::{Figure, Outcome};
 use quorate_e2e::peers::{Kind, apache};
 
-/// What only the file of raw figures has: it says how good a measurement is, not how good a server.
+/// Metrics omitted from the tables, because they describe the quality of the measurement and not the server.
 const NOT_SHOWN: [Figure; 2] = [Figure::Late, Figure::Others];
 
-/// Figures that a line of progress has.
+/// Metrics included in a progress line.
 const BRIEF: [Figure; 8] = [
     Figure::Started,
     Figure::Rate,
@@ -21,7 +21,7 @@ const BRIEF: [Figure; 8] = [
     Figure::SessionMemory,
 ];
 
-/// One measurement in a line.
+/// Formats one measurement as a progress line.
 #[must_use]
 pub fn brief(outcome: &Outcome) -> String {
     let figures = outcome.figures.iter();
@@ -32,7 +32,7 @@ pub fn brief(outcome: &Outcome) -> String {
     format!("{}: {}", outcome.case, figures.join(", "))
 }
 
-/// Writes how it was measured, and the tables.
+/// Formats the report: a description of the setup, then one table per scenario.
 #[must_use]
 pub fn markdown(summaries: &[Summary<'_>]) -> String {
     let cores = thread::available_parallelism().map_or(0, usize::from);
@@ -58,7 +58,7 @@ pub fn markdown(summaries: &[Summary<'_>]) -> String {
     text
 }
 
-/// How busy the machine was with other things.
+/// Formats a sentence on the highest CPU usage by unrelated processes. Empty if that was not measured.
 fn others(summaries: &[Summary<'_>]) -> String {
     let rounds = summaries.iter().flat_map(|summary| &summary.kinds);
     let shares = rounds.filter_map(|rounds| rounds.median(Figure::Others));
@@ -113,7 +113,7 @@ fn text(figure: Figure, value: f64) -> String {
     format!("{value:.*}", figure.digits())
 }
 
-/// Columns as wide as their widest cell; names to the left, numbers to the right.
+/// Formats rows as a Markdown table with padded columns: text left-aligned, numbers right-aligned.
 fn aligned(rows: &[Vec<String>]) -> String {
     let columns = rows.first().map_or(0, Vec::len);
     let cell = |row: &Vec<String>, column| row.get(column).map_or(0, String::len);

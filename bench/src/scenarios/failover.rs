@@ -1,4 +1,4 @@
-//! Writes on a large tree while a new follower gets a snapshot from the leader, and while the leader is killed.
+//! Measures writes on a large tree while a new follower receives a snapshot, and the outage after the leader is killed.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -15,21 +15,21 @@ use crate::traffic::{Job, Traffic};
 use crate::tree;
 use quorate_e2e::peers::{Client, wait_for};
 
-/// Defaults of the options.
+/// Defaults for `--nodes`, `--seconds` and `--clients`.
 const NODES: u64 = 1_000_000;
 const SECONDS: u64 = 10;
 const CLIENTS: usize = 10;
 
-/// The load runs this long between two checks of whether the new follower serves.
+/// Interval at which the load loop checks whether the new follower is serving.
 const SLICE: Duration = Duration::from_millis(250);
 
-/// Longest wait for one attempt to get an answer.
+/// Timeout of a single write attempt while waiting for a server to serve.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 
-/// Measures on each size of the tree.
+/// Runs the failover scenario for each tree size.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let limit = Duration::from_secs(options.limit);
@@ -54,7 +54,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         let follower = replace_a_follower(&mut fleet, leader, options.nice_follower)?;
         let meter = Meter::new(&mut fleet)?;
         let mut record = Record::new(SLICE)?;
-        // Not a scoped thread: a failed request must not wait for the limit.
+        // Not a scoped thread, so that a failed request returns at once instead of waiting for this thread's timeout.
         let joining = thread::spawn(move || first_write(follower, nodes, limit));
         while !joining.is_finished() {
             generator.run(&mut traffic, schedule, Until::time(SLICE), &mut record)?;
@@ -89,7 +89,7 @@ fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Resu
     follower.empty()?;
     follower.low_priority = low_priority;
     std::fs::create_dir(follower.data_directory().join("version-2"))?;
-    // Freeing its files is work of the shared disk that a new machine would not cause.
+    // Sync the deletion of the old files now: a new machine would not cause this I/O on the shared disk.
     rustix::fs::syncfs(std::fs::File::open(follower.data_directory())?)?;
     let address = follower.client_address();
     fleet.ensemble.configure()?;
@@ -97,7 +97,7 @@ fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Resu
     Ok(address)
 }
 
-/// Time until the last node of the tree can be written through this server.
+/// Retries a write to the tree's last node through `address`, and returns the time until one succeeds.
 fn first_write(address: SocketAddr, nodes: u64, limit: Duration) -> Result<Duration> {
     let began = Instant::now();
     let path = tree::last_path(nodes)?;

@@ -1,4 +1,4 @@
-//! A tree that grows: how the rate and the memory go with its size.
+//! Measures how create throughput and memory change as the tree grows.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use crate::measure::{Meter, latency_chart, mib};
 use crate::record::Record;
 use crate::traffic::{Job, Traffic};
 
-/// How the nodes come.
+/// Default load parameters of a growth scenario.
 #[derive(Debug)]
 pub struct Growth {
     clients: usize,
@@ -19,37 +19,37 @@ pub struct Growth {
     nodes: u64,
 }
 
-/// As fast as it goes: as many under way as Apache's servers take without holding clients back.
+/// Maximum throughput: as many requests in flight as Apache accepts without throttling clients.
 pub const FLOOD: Growth = Growth {
     clients: 10,
     under_way: 50,
     nodes: 1_000_000,
 };
 
-/// One at a time.
+/// One client that creates one node at a time.
 pub const TRICKLE: Growth = Growth {
     clients: 1,
     under_way: 1,
     nodes: 50_000,
 };
 
-/// Nodes between two looks at rate and memory; for small trees a tenth of them.
+/// Number of nodes created between samples of throughput and memory. Capped at a tenth of the target size.
 const STEP: u64 = 100_000;
 
-/// The part of the time for which latencies are kept apart.
+/// Length of a time slice in the latency chart.
 const SLICE: Duration = Duration::from_secs(1);
 
-/// What was seen on the way.
+/// Throughput and memory samples, each paired with the tree size at which it was taken.
 #[derive(Debug, Default)]
 struct Way {
     rate: Vec<(f64, f64)>,
     memory: Vec<(f64, f64)>,
 }
 
-/// Lets a tree grow from nothing, with a measurement for each size that is asked for.
+/// Grows a tree from empty, and reports a measurement at each requested size.
 ///
 /// # Errors
-/// When a server does not come up or fails a request, or the tree does not grow in time.
+/// Fails if a server does not start, a request fails or the tree does not reach its size within `--limit`.
 pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let sizes = options.nodes(growth.nodes);

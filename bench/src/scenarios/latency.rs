@@ -1,4 +1,4 @@
-//! One client with one request at a time: at a server alone, at the leader, and through a follower.
+//! Measures the latency of one client with one request in flight: on a standalone server, a leader and a follower.
 
 use anyhow::{Context, Result};
 
@@ -8,13 +8,13 @@ use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
 use crate::traffic::{Job, Traffic};
 
-/// Nodes of the tree, where nobody says another number.
+/// Default for `--nodes`.
 const NODES: u64 = 10_000;
 
-/// Measures writes and reads at each kind of place.
+/// Measures write and read latency on the leader and, if there is one, on a follower.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let nodes = options.nodes(NODES).first().copied().unwrap_or(NODES);

@@ -1,4 +1,4 @@
-//! One kind of request from some numbers of clients, as fast as it goes or at a fixed rate.
+//! Measures one workload with varying numbers of clients, in a closed loop or at a fixed rate.
 
 use anyhow::Result;
 
@@ -8,13 +8,13 @@ use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
 use crate::traffic::{Job, Traffic};
 
-/// Nodes of the tree, where nobody says another number.
+/// Default for `--nodes`.
 const NODES: u64 = 10_000;
 
-/// Measures with each number of clients.
+/// Runs the workload for each tree size and client count.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
@@ -46,7 +46,7 @@ pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// The same case on several sizes of the tree needs its size in its name.
+/// Appends the tree size to a case label if several sizes are measured.
 fn of_nodes(case: String, sizes: usize, nodes: u64) -> String {
     if sizes > 1 {
         format!("{case}, {nodes} nodes")

@@ -1,4 +1,4 @@
-//! What sessions cost that do nothing but stay.
+//! Measures the memory cost of idle sessions.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::generator::{Generator, nanos};
 use crate::measure::mib;
 use crate::request::Request;
 
-/// Sessions, where nobody says another number.
+/// Default for `--clients`: the number of idle sessions.
 const CLIENTS: usize = 5_000;
 
-/// The first ones in so many are there before memory is looked at, so that what a server gets once for all
-/// of them does not count.
+/// The session count divided by this number is opened before the baseline memory sample, to exclude one-time
+/// allocations.
 const FIRST: usize = 10;
 
-/// What a server may still do after the last of them came.
+/// Time that the servers get to settle before their memory is sampled.
 const REST: Duration = Duration::from_secs(2);
 
-/// Measures with each number of sessions.
+/// Measures memory per session for each session count.
 ///
 /// # Errors
-/// When a server does not come up, or refuses a session.
+/// Fails if a server does not start or refuses a session.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
@@ -54,7 +54,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// A ping of each session, as clients send them, and some time in which nothing happens.
+/// Pings every session once, as an idle client would, then waits for the servers to settle.
 fn rest(generator: &mut Generator) -> Result<()> {
     let now = generator.now();
     for session in 0..generator.sessions() {

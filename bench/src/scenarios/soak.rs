@@ -1,5 +1,5 @@
-//! Writes for a long time at 70 % of the highest rate, with a leadership transfer in every period. Latency, memory and
-//! open files should stay flat.
+//! Soak test: sustained writes at 70 % of peak throughput, with a leadership transfer in every period. Latency, memory
+//! and open files should stay flat.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -15,25 +15,25 @@ use crate::record::Record;
 use crate::traffic::{Job, Traffic};
 use quorate_e2e::peers::{Kind, admin};
 
-/// What is done where nobody says otherwise.
+/// Defaults for `--nodes`, `--clients`, `--under-way` and `--seconds`.
 const NODES: u64 = 10_000;
 const CLIENTS: usize = 30;
 const UNDER_WAY: usize = 8;
 const PERIOD_SECONDS: u64 = 60;
 
-/// The load, as a part of the highest rate.
+/// The sustained load, as a fraction of peak throughput.
 const LOAD: f64 = 0.7;
 
-/// The periods are reported in so many rows.
+/// Number of report rows into which the periods are grouped.
 const ROWS: u32 = 6;
 
-/// Periods in a row.
+/// Number of periods per report row.
 const PERIODS: u32 = 10;
 
-/// Measures the highest rate, then the periods.
+/// Measures peak throughput, then runs the soak periods.
 ///
 /// # Errors
-/// When a server does not come up, fails a request, or does not transfer the leadership within a period.
+/// Fails if a server does not start, a request fails or a leadership transfer takes longer than a period.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     ensure!(
         turn.kind == Kind::Quorate && turn.servers > 1,
@@ -53,7 +53,8 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let (_, highest) = highest.context("no rate was measured")?;
     #[expect(clippy::cast_possible_truncation, reason = "a rate is far below 2^64")]
     let rate = options.rate.unwrap_or((highest * LOAD) as u64);
-    // Single requests cost more than those that the highest rate was measured with: 70 % of it would be overload.
+    // Peak throughput was measured with pipelining, so send bursts. Single requests cost more, and would overload the
+    // servers at 70 % of that rate.
     let size = NonZeroU64::new(u64::try_from(under_way)?).context("--under-way is 0")?;
     let bursts = Schedule::Bursts { rate, size };
     let case = "highest rate".to_owned();
@@ -89,7 +90,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// The admin port of the leader, and the id and admin port of the server after it.
+/// Returns the leader's admin address, and the id and admin address of its successor, the server with the next id.
 fn next_transfer(fleet: &mut Fleet) -> Result<(SocketAddr, u8, SocketAddr)> {
     let ensemble = &mut fleet.ensemble;
     let leader = ensemble.leader()?;

@@ -1,4 +1,4 @@
-//! How long servers take from the start of their processes until they serve the last node of the tree.
+//! Measures startup time: from starting the server processes until all of them serve the last node of the tree.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -15,16 +15,16 @@ use crate::traffic::{Job, Traffic};
 use crate::tree;
 use quorate_e2e::peers::{Client, wait_for};
 
-/// Nodes of the tree, where nobody says another number.
+/// Default for `--nodes`.
 const NODES: u64 = 1_000_000;
 
-/// Longest wait for one attempt to get an answer.
+/// Timeout of a single read attempt while waiting for a server to serve.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 
-/// Measures on each size of the tree.
+/// Measures startup time for each tree size.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
@@ -63,7 +63,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// Fills the log, as a server has it that did not make a snapshot a moment ago.
+/// Writes `transactions` transactions, so that the servers have a log to replay after their snapshot when they restart.
 fn log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<()> {
     let mut generator = Generator::connect(&fleet.addresses(), 10)?;
     let mut traffic = Traffic::new(Job::Set, nodes, data_len);
@@ -75,7 +75,7 @@ fn log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<
     generator.run(&mut traffic, Schedule::Closed(50), until, &mut record)
 }
 
-/// Waits until a server serves this node.
+/// Waits until the server at `address` answers a read of `path`.
 fn wait_node(address: SocketAddr, path: &str, limit: Duration) -> Result<()> {
     wait_for(&format!("{path} at {address}"), limit, || {
         let mut client = Client::connect(address, ATTEMPT_LIMIT).map_err(|e| e.to_string())?;

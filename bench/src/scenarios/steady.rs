@@ -1,4 +1,4 @@
-//! Writes at a fixed rate on a large tree, while the servers make snapshots of it.
+//! Measures write latency at a fixed rate on a large tree while the servers take snapshots.
 
 use anyhow::Result;
 
@@ -8,17 +8,17 @@ use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
 use crate::traffic::{Job, Traffic};
 
-/// What is done where nobody says otherwise.
+/// Defaults for `--nodes`, `--rate`, `--snap-count`, `--seconds` and `--clients`.
 const NODES: u64 = 1_000_000;
 const RATE: u64 = 1_000;
 const SNAP_COUNT: u32 = 10_000;
 const SECONDS: u64 = 30;
 const CLIENTS: usize = 10;
 
-/// Measures on each size of the tree.
+/// Runs the fixed-rate write load for each tree size and client count.
 ///
 /// # Errors
-/// When a server does not come up, or fails a request.
+/// Fails if a server does not start or a request fails.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let rate = options.rate.unwrap_or(RATE);

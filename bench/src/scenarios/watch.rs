@@ -1,4 +1,4 @@
-//! One change that many clients watch: how long until each of them is notified.
+//! Measures watch fan-out: the time to notify many clients of a change to one node.
 
 use std::time::{Duration, Instant};
 
@@ -12,25 +12,25 @@ use crate::measure::{Meter, latency_chart};
 use crate::record::Record;
 use crate::request::Request;
 
-/// Clients that watch, where nobody says another number.
+/// Default for `--clients`: the number of watching clients.
 const CLIENTS: usize = 1_000;
 
 /// The node that is watched.
 const PATH: &[u8] = b"/bench/0";
 
-/// Longest time until all are notified.
+/// Timeout for all watchers to be notified.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Measures with each number of clients.
+/// Measures notification latency for each client count.
 ///
 /// # Errors
-/// When a server does not come up, or a client is not notified.
+/// Fails if a server does not start or a client is not notified.
 pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
     for clients in options.clients(&[CLIENTS]) {
         let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
-        // The last session makes the changes.
+        // One extra session performs the writes.
         let mut generator = Generator::connect(&fleet.addresses(), clients + 1)?;
         let mut record = Record::new(Duration::from_millis(100))?;
         change(&mut generator, &mut Record::new(LIMIT)?)?;
@@ -52,7 +52,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// Lets all but the last session watch, lets that one write, and returns after how many ms the last was notified.
+/// Sets a watch from all sessions but the last, which then writes the node. Returns the ms until the last notification.
 fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
     let watching = generator.sessions().saturating_sub(1);
     let now = generator.now();

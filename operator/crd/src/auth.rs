@@ -1,10 +1,11 @@
-//! Logins of clients, from Secrets.
+//! `spec.auth`: client credentials that the servers read from Secrets.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// Passwords from Secrets whose names end in `-quorate-files`. A change of these fields restarts the servers one at a
-/// time. Changed contents of the Secrets take effect within two minutes, without a restart.
+/// Client authentication, with passwords from Secrets whose names end in `-quorate-files`. Changing these fields
+/// triggers a rolling restart. Changes to the contents of the Secrets take effect within two minutes, without a
+/// restart.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -22,12 +23,12 @@ use serde::{Deserialize, Serialize};
     )
 )]
 pub struct Auth {
-    /// A Secret with the users of SASL (DIGEST-MD5): each key is a user name, and its value the password.
+    /// Name of a Secret with the SASL (DIGEST-MD5) users. Each key is a user name, and its value is the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub users_secret_name: Option<String>,
 
-    /// A Secret whose key `password` has the password of the digest user `super`, who passes every ACL.
+    /// Name of a Secret whose `password` key holds the password of the digest user `super`, who bypasses all ACLs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub super_user_secret_name: Option<String>,

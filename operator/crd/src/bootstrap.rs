@@ -1,4 +1,4 @@
-//! How an ensemble gets its first data.
+//! `spec.bootstrap`: the source of a new ensemble's initial data.
 
 use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator, json_schema};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::{BackupVolume, name_schema, url_schema};
 use super::migration::FromEnsemble;
 
-/// How an ensemble gets its first data.
+/// Source of the ensemble's initial data. Exactly one of `fromBackup` and `fromEnsemble` must be set.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -16,11 +16,12 @@ use super::migration::FromEnsemble;
     )
 )]
 pub struct Bootstrap {
-    /// A backup that is restored.
+    /// Restores the initial data from a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_backup: Option<FromBackup>,
 
-    /// A running ensemble that is migrated with its sessions. `migration` says how far.
+    /// Migrates a running ensemble, including its sessions. `spec.migration.stage` controls how far the migration
+    /// proceeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_ensemble: Option<FromEnsemble>,
 }
@@ -34,7 +35,8 @@ impl From<FromBackup> for Bootstrap {
     }
 }
 
-/// The backup that an ensemble begins with. The first voter restores it, and the others copy its data.
+/// The backup from which a new ensemble is restored. The first voter restores it, and the other servers synchronize
+/// from that voter.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -50,46 +52,49 @@ impl From<FromBackup> for Bootstrap {
     )
 )]
 pub struct FromBackup {
-    /// Where the backup is stored: `s3://BUCKET/PATH`, `gs://BUCKET/PATH` or `az://CONTAINER/PATH`.
+    /// Object storage location of the backup: `s3://BUCKET/PATH`, `gs://BUCKET/PATH` or `az://CONTAINER/PATH`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "url_schema")]
     pub url: Option<String>,
 
-    /// A volume instead of a URL, with a backup or with the data directory of a ZooKeeper server that is stopped.
+    /// Volume that holds a backup, or the `dataDir` of a stopped ZooKeeper server. Exactly one of `url` and `volume`
+    /// must be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<BackupVolume>,
 
-    /// The `dataLogDir` of that server, if it has one. It may be on the same volume.
+    /// Location of the `dataLogDir`, if `volume` is the `dataDir` of a ZooKeeper server with a separate transaction log
+    /// directory. May use the same claim as `volume`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_volume: Option<BackupVolume>,
 
-    /// The region of an S3 bucket, as in `backup`.
+    /// Region of the S3 bucket, e.g. `eu-west-1`. See `spec.backup.region`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9-]+$"))]
     pub region: Option<String>,
 
-    /// A Secret whose keys become environment variables, as in `backup`. Its name must end in `-quorate-backup`.
+    /// Name of a Secret with object storage credentials. Its keys become environment variables. The name must end in
+    /// `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "name_schema")]
     pub credentials_secret_name: Option<String>,
 
-    /// A service account with an identity of the cloud, instead of credentials. Its name must end in
-    /// `-quorate-backup`.
+    /// Name of a service account with a cloud workload identity, as an alternative to `credentialsSecretName`. The name
+    /// must end in `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "name_schema")]
     pub service_account_name: Option<String>,
 
-    /// A Secret with the key of an encrypted backup, as in `backup`. Its name must end in `-quorate-backup`.
+    /// Name of a Secret whose `key.txt` holds the key of an encrypted backup. The name must end in `-quorate-backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "name_schema")]
     pub encryption_key_secret_name: Option<String>,
 
-    /// Restores the data as it was at this time, e.g. `2026-03-01T12:00:00Z`. Defaults to the end of the backup.
+    /// Point in time to restore, e.g. `2026-03-01T12:00:00Z`. Defaults to the end of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "time_schema")]
     pub at: Option<String>,
 
-    /// Restores the data up to this transaction, e.g. `0x500000012`.
+    /// Last transaction to restore, e.g. `0x500000012`. Mutually exclusive with `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 18), regex(pattern = "^0x[0-9a-f]{1,16}$"))]
     pub zxid: Option<String>,

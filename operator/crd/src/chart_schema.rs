@@ -1,15 +1,15 @@
-//! The schema of the values of the chart for one ensemble: what `quorate-operator chart-schema` prints and
-//! `charts/quorate-ensemble` keeps. It follows from the CRD, so that Helm refuses what the API server would.
+//! Generates the Helm values schema of `charts/quorate-ensemble`, which `quorate-operator chart-schema` prints. The
+//! schema is derived from the CRD, so that Helm rejects values that the API server would reject.
 
 use serde_json::{Map, Value, json};
 
 use super::crd;
 
-/// Returns the schema as JSON, byte for byte what `charts/quorate-ensemble/values.schema.json` holds.
+/// Returns the exact contents of `charts/quorate-ensemble/values.schema.json`.
 ///
 /// # Errors
 ///
-/// When it cannot be written as JSON, which would be a defect of this crate.
+/// Fails if JSON serialization fails, which would be a bug in this crate.
 pub fn chart_schema() -> Result<String, serde_json::Error> {
     let definition = serde_json::to_value(crd())?;
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
@@ -45,8 +45,8 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
     Ok(format!("{}\n", serde_json::to_string_pretty(&schema)?))
 }
 
-/// A schema of Kubernetes as one of JSON Schema: unknown fields are refused, as strict validation does,
-/// and rules in CEL are kept where JSON Schema can say the same.
+/// Converts a Kubernetes structural schema to JSON Schema draft 7. The result rejects unknown fields, like strict field
+/// validation, and keeps the CEL rules that JSON Schema can express.
 fn draft_07(schema: Value) -> Value {
     let Value::Object(mut schema) = schema else {
         return schema;
@@ -59,7 +59,7 @@ fn draft_07(schema: Value) -> Value {
     if schema.get("x-kubernetes-int-or-string") == Some(&Value::Bool(true)) {
         schema.insert("type".to_owned(), json!(["integer", "string"]));
     }
-    // The API server knows formats and defaults that Helm's validator does not.
+    // Drop the Kubernetes extensions, formats and defaults, which Helm's validator does not support.
     schema
         .retain(|key, _| !key.starts_with("x-kubernetes-") && key != "format" && key != "default");
     let nullable = schema.remove("nullable") == Some(Value::Bool(true));
@@ -94,7 +94,7 @@ fn each(properties: Value) -> Value {
     Value::Object(properties)
 }
 
-/// What JSON Schema has for a rule in CEL, if anything.
+/// Translates a CEL rule to an equivalent JSON Schema `enum` or `pattern` keyword, if there is one.
 fn keyword(rule: &str) -> Option<(String, Value)> {
     if let Some(list) = rule.strip_prefix("self in ") {
         return Some(("enum".to_owned(), serde_json::from_str(list).ok()?));

@@ -1,4 +1,4 @@
-//! Additions to the Services that the operator creates for clients.
+//! `spec.clientService`: customization of the client Services that the operator creates.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 
 use super::template::{annotations_schema, labels_schema};
 
-/// Additions to the Service `NAME-client`, and to the Services of the observers' zones.
+/// Customization of the `NAME-client` Service and of the per-zone observer Services.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientService {
-    /// Labels, beside those of the operator.
+    /// Additional labels for the client Services.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "labels_schema")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Additional annotations for the client Services.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
-    /// On a dual-stack cluster, gives these Services and the listeners an address of each IP family.
+    /// If true, the client Services and the listeners get both an IPv4 and an IPv6 address on a dual-stack cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dual_stack: bool,
 }

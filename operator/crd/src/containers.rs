@@ -1,4 +1,4 @@
-//! Containers and environment variables that a template adds to the pods.
+//! Sidecars, init containers and environment variables that a pod template can add.
 
 use k8s_openapi::api::core::v1::{ConfigMapKeySelector, ObjectFieldSelector, SecretKeySelector};
 use kube::KubeSchema;
@@ -8,43 +8,43 @@ use serde::{Deserialize, Serialize};
 use super::files::FileMount;
 use super::spec::Resources;
 
-/// A container beside or before the server. Like the server, it has no privileges and a read-only root file system.
+/// A sidecar or init container. Like the server container, it runs unprivileged with a read-only root file system.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtraContainer {
-    /// Its name. `quorate`, `backup` and `restore` are taken.
+    /// Name of the container. `quorate`, `backup` and `restore` are reserved.
     #[schemars(
         length(min = 1, max = 63),
         regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub name: String,
-    /// Its image.
+    /// Container image name.
     #[schemars(length(min = 1, max = 512))]
     pub image: String,
-    /// Replaces the entry point of the image.
+    /// Entrypoint array. Defaults to the image's entrypoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub command: Vec<String>,
-    /// Arguments of the entry point.
+    /// Arguments to the entrypoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub args: Vec<String>,
-    /// Its environment variables.
+    /// Environment variables to set in the container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub env: Vec<Variable>,
-    /// Its CPU and memory.
+    /// Compute resources of the container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<Resources>,
-    /// Where the template's volumes are mounted. Only an `emptyDir` is writable.
+    /// Volumes from `template.volumes` to mount into the container. Only `emptyDir` volumes are writable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub volume_mounts: Vec<FileMount>,
 }
 
-/// Without the rules of [`Resources`], which cost more in a list than Kubernetes 1.32 allows. The API server checks the
-/// quantities in the StatefulSet.
+/// Schema of [`Resources`] without its CEL rules, which exceed the cost limit of Kubernetes 1.32 inside a list. The API
+/// server still validates the quantities in the StatefulSet.
 fn resources_schema(_: &mut SchemaGenerator) -> Schema {
     let quantities = |description: &str| {
         json_schema!({
@@ -63,36 +63,37 @@ fn resources_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// An environment variable.
+/// An environment variable of a container.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Variable {
-    /// Its name.
+    /// Name of the environment variable.
     #[schemars(
         length(min = 1, max = 128),
         regex(pattern = "^[A-Za-z_][A-Za-z0-9_.-]*$")
     )]
     pub name: String,
-    /// Its value.
+    /// Literal value of the environment variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub value: Option<String>,
-    /// The source of its value, instead.
+    /// Source of the environment variable's value, as an alternative to `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_from: Option<VariableSource>,
 }
 
-/// The source of a variable. Secrets and ConfigMaps need `envReferences` in `pods.allow` of the operator's chart.
+/// Source of an environment variable's value. References to Secrets and ConfigMaps require `envReferences` in the
+/// `pods.allow` value of the operator's chart.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VariableSource {
-    /// A key of a Secret whose name ends in `-quorate-files`.
+    /// Selects a key of a Secret whose name ends in `-quorate-files`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key_ref: Option<SecretKeySelector>,
-    /// A key of a ConfigMap.
+    /// Selects a key of a ConfigMap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map_key_ref: Option<ConfigMapKeySelector>,
-    /// A field of the pod, e.g. `{fieldPath: status.hostIP}`.
+    /// Selects a field of the pod, e.g. `{fieldPath: status.hostIP}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field_ref: Option<ObjectFieldSelector>,
 }

@@ -1,13 +1,13 @@
-//! Files for settings that name one: a Secret or a ConfigMap in the pods of the servers.
+//! Additional volumes of the server pods, such as a Secret or ConfigMap with a file that a setting refers to.
 
 use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, EmptyDirVolumeSource, SecretVolumeSource};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// The end of the names of Secrets that pods of servers may read.
+/// Required name suffix of the user's Secrets that server pods may read.
 pub const FILES_SUFFIX: &str = "-quorate-files";
 
-/// A volume of the pods: a Secret or a ConfigMap in the ensemble's namespace, or an empty directory.
+/// An additional pod volume: a Secret or ConfigMap in the ensemble's namespace, or an `emptyDir`.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -19,8 +19,8 @@ pub const FILES_SUFFIX: &str = "-quorate-files";
         "a volume of the template must be either a Secret or a ConfigMap, or an empty directory: write secret: \
          {secretName: NAME}, configMap: {name: NAME} or emptyDir: {}"
     ),
-    // Whoever may create ensembles may not read every Secret, and whoever keeps one agrees by its name.
-    // No Secret that the operator makes ends so.
+    // The name suffix is the Secret owner's opt-in, so that permission to create ensembles does not grant access to
+    // every Secret. None of the operator's own Secrets has this suffix.
     validation = Rule::new(
         "!has(self.secret) || !has(self.secret.secretName) || self.secret.secretName.endsWith('-quorate-files')"
     ).message(
@@ -29,7 +29,7 @@ pub const FILES_SUFFIX: &str = "-quorate-files";
     )
 )]
 pub struct FileVolume {
-    /// Name of the volume, for `volumeMounts`.
+    /// Name of the volume, referenced by `volumeMounts`. `data`, `conf` and `tls` are reserved.
     #[x_kube(
         validation = Rule::new(
             "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$') && !(self in ['data', 'conf', 'tls'])"
@@ -40,25 +40,26 @@ pub struct FileVolume {
     )]
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// A Secret whose name ends in `-quorate-files`, e.g. `{secretName: orders-quorate-files}`.
+    /// Secret that populates the volume, e.g. `{secretName: orders-quorate-files}`. Its name must end in
+    /// `-quorate-files`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<SecretVolumeSource>,
-    /// A ConfigMap, e.g. `{name: collector-ca}`.
+    /// ConfigMap that populates the volume, e.g. `{name: collector-ca}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map: Option<ConfigMapVolumeSource>,
-    /// An empty directory for sidecars and init containers, e.g. `{sizeLimit: 100Mi}`.
+    /// Temporary directory for sidecars and init containers, e.g. `{sizeLimit: 100Mi}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty_dir: Option<EmptyDirVolumeSource>,
 }
 
-/// Where a volume is mounted.
+/// A mount of a volume within a container.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FileMount {
-    /// Name of the volume.
+    /// Name of a volume in `template.volumes`.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// The directory, e.g. `/etc/collector`.
+    /// Absolute path within the container at which the volume is mounted, e.g. `/etc/collector`.
     #[x_kube(
         validation = Rule::new(
             "self.matches('^(/[A-Za-z0-9_][A-Za-z0-9._-]*)+$') && !self.matches('^/(data|conf|tls)(/|$)')"

@@ -1,4 +1,4 @@
-//! Objects for tests, here and in the operator.
+//! Test fixtures shared by this crate and the operator.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::{
     ZkEnsembleSpec, ZkEnsembleStatus,
 };
 
-/// An ensemble as the API server returns it.
+/// A bootstrapped ensemble named `demo`, with the metadata that the API server fills in.
 pub fn ensemble(replicas: i32) -> ZkEnsemble {
     ZkEnsemble {
         metadata: ObjectMeta {
@@ -60,7 +60,7 @@ pub fn ensemble(replicas: i32) -> ZkEnsemble {
     }
 }
 
-/// TLS as a person writes it.
+/// A `spec.tls` with the given modes and an optional user-provided certificate Secret.
 pub fn tls(client: ClientTlsMode, peer: PeerTlsMode, secret_name: Option<&str>) -> Tls {
     Tls {
         client: ClientTls { mode: client },
@@ -70,7 +70,7 @@ pub fn tls(client: ClientTlsMode, peer: PeerTlsMode, secret_name: Option<&str>) 
     }
 }
 
-/// An issuer of the cluster.
+/// A reference to a cert-manager `ClusterIssuer`.
 pub fn issuer() -> IssuerRef {
     IssuerRef {
         name: "corp".to_owned(),
@@ -79,7 +79,7 @@ pub fn issuer() -> IssuerRef {
     }
 }
 
-/// A listener within the cluster.
+/// A `ClusterIP` listener named `edge` that routes to the voters.
 pub fn listener() -> Listener {
     Listener {
         name: "edge".to_owned(),
@@ -92,7 +92,7 @@ pub fn listener() -> Listener {
     }
 }
 
-/// A backup as a person writes it.
+/// A `spec.backup` that uploads to S3 with credentials from a Secret.
 pub fn backup() -> Backup {
     Backup {
         url: Some("s3://backups/demo".to_owned()),
@@ -106,7 +106,7 @@ pub fn backup() -> Backup {
     }
 }
 
-/// What an ensemble begins with, as a person writes it.
+/// A `spec.bootstrap.fromBackup` that restores from S3 with credentials from a Secret.
 pub fn from_backup() -> FromBackup {
     FromBackup {
         url: Some("s3://backups/old".to_owned()),

@@ -1,7 +1,7 @@
-//! The API of the operator: the kind `ZkEnsemble` of the group `quorate.dev`.
+//! The operator's Kubernetes API: the `ZkEnsemble` kind in the `quorate.dev` group.
 //!
-//! The types here are the source of `crds/zkensembles.quorate.dev.yaml`; their doc comments become
-//! the text that `kubectl explain` shows, so they speak to the person who writes the YAML.
+//! `crds/zkensembles.quorate.dev.yaml` is generated from these types. Their doc comments become the descriptions that
+//! `kubectl explain` shows, so write them for users and spell field names as in YAML.
 
 #[expect(
     unreachable_pub,
@@ -116,8 +116,8 @@ pub use template::{PodIds, Template};
 pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, PeerTlsPhase, Tls};
 pub use updates::{Day, Updates, Window};
 
-/// Label with the name of the ensemble that an object belongs to.
+/// Label whose value is the name of the ensemble that an object belongs to.
 pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";
 
-/// Annotation of the ensemble: whenever its text changes, every server is restarted, one at a time.
+/// Annotation on a `ZkEnsemble` that triggers a rolling restart of all servers whenever its value changes.
 pub const RESTARTED_AT_ANNOTATION: &str = "quorate.dev/restartedAt";

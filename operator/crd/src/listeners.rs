@@ -1,4 +1,4 @@
-//! Further ways in for clients: Services beside the one that every ensemble has.
+//! `spec.listeners`: additional client Services besides the default one.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// An additional Service `ENSEMBLE-listener-NAME` for clients, e.g. of another cluster. The Service
-/// `ENSEMBLE-client` always exists.
+/// An additional client Service named `ENSEMBLE-listener-NAME`, e.g. for clients outside the cluster. The
+/// `ENSEMBLE-client` Service always exists.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
     )
 )]
 pub struct Listener {
-    /// Name of the listener. The name of its Service ends with it.
+    /// Name of the listener, used as the suffix of its Service's name.
     #[x_kube(
         validation = Rule::new("self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
             "listeners.name must start with a letter and contain only a-z, 0-9 and '-': choose a name \
@@ -28,48 +28,50 @@ pub struct Listener {
     #[schemars(length(min = 1, max = 20))]
     pub name: String,
 
-    /// ClusterIP: reachable within the cluster. NodePort: reachable on a port of every node. LoadBalancer:
-    /// reachable at an address of the cluster's load balancer, which is shown in status.endpoints.
+    /// Type of the Service. `ClusterIP` is reachable within the cluster. `NodePort` is reachable on a port of every
+    /// node. `LoadBalancer` is reachable at the load balancer address shown in `status.endpoints`.
     #[serde(rename = "type")]
     pub kind: ListenerType,
 
-    /// The servers that its clients connect to: Voters, Observers, or All.
+    /// Servers that the Service routes to: `Voters`, `Observers` or `All`.
     #[serde(default)]
     pub servers: ListenerServers,
 
-    /// Allow: all ports that tls.client.mode opens. Require: only the port with TLS.
+    /// Ports that the Service exposes. `Allow` exposes all ports that `spec.tls.client.mode` enables. `Require` exposes
+    /// only the TLS port.
     #[serde(default)]
     pub tls: ListenerTls,
 
-    /// Annotations of its Service, e.g. for the load balancer of a cloud.
+    /// Annotations for the Service, e.g. to configure a cloud load balancer.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
 
-    /// IP ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`; all if empty.
+    /// CIDR ranges from which the load balancer accepts connections, e.g. `10.0.0.0/8`. If empty, all sources are
+    /// allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "ranges_schema")]
     pub source_ranges: Vec<String>,
 
-    /// DNS names of the listener, e.g. `zk.example.com`. They are added to the certificate of the servers.
+    /// DNS names of the listener, e.g. `zk.example.com`. They are added to the server certificate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "host_names_schema")]
     pub host_names: Vec<String>,
 }
 
-/// How clients reach a listener.
+/// The type of a listener's Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ListenerType {
-    /// From within the cluster.
+    /// Reachable only within the cluster.
     ClusterIP,
-    /// On a port of every node.
+    /// Reachable on a port of every node.
     NodePort,
-    /// At an address of its own.
+    /// Reachable through an external load balancer.
     LoadBalancer,
 }
 
 impl ListenerType {
-    /// As Services write it.
+    /// The value for a Service's `spec.type`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ClusterIP => "ClusterIP",
@@ -79,29 +81,29 @@ impl ListenerType {
     }
 }
 
-/// Which servers clients of a listener connect to.
+/// The servers that a listener routes to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ListenerServers {
-    /// Those that vote.
+    /// Only the voters.
     #[default]
     Voters,
-    /// Those that do not.
+    /// Only the observers.
     Observers,
-    /// All of them.
+    /// Both voters and observers.
     All,
 }
 
-/// Which ports a listener has.
+/// The client ports that a listener exposes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ListenerTls {
-    /// All that there are.
+    /// All enabled client ports, plaintext and TLS.
     #[default]
     Allow,
-    /// The one with TLS only.
+    /// Only the TLS port.
     Require,
 }
 
-/// Annotations with bounds.
+/// Schema of an annotation map with size limits.
 fn annotations_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -110,7 +112,7 @@ fn annotations_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Ranges as a Service has them, and refused where that would refuse them.
+/// Schema of a list of CIDR ranges, validated like a Service's `loadBalancerSourceRanges`.
 fn ranges_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
@@ -123,7 +125,7 @@ fn ranges_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Names as a certificate has them.
+/// Schema of a list of DNS names for a certificate, each with an optional leading wildcard.
 fn host_names_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",

@@ -1,4 +1,4 @@
-//! The migration of a running ensemble: where it comes from, how far it is to go, and how far it is.
+//! API types for the live migration of a running ensemble: its source, the desired stage and the observed progress.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,24 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Annotation of an old StatefulSet with the name of the `ZkEnsemble` that may stop its pods and serve its Services.
-/// The operator puts it on a Service whose selector it has changed.
+/// Annotation on the old StatefulSet that authorizes the named `ZkEnsemble` to stop its pods and take over its
+/// Services. The operator also sets it on each Service whose selector it has changed.
 pub const MIGRATE_TO_ANNOTATION: &str = "quorate.dev/migrate-to";
 
-/// A running ensemble in the same namespace. Its server ids must be the ordinals of its pods plus one, and
-/// `voters.replicas` must be their number.
+/// A running ensemble in the same namespace to migrate from. Each server id must be the pod's ordinal plus one, and
+/// `voters.replicas` must equal the number of its servers.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FromEnsemble {
-    /// Name of its StatefulSet.
+    /// Name of the old ensemble's StatefulSet.
     #[schemars(
         length(min = 1, max = 61),
         regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")
     )]
     pub stateful_set: String,
 
-    /// The port of its pods for clients without TLS. The operator sends `srvr` to it. Stackable's 2282 is taken to
-    /// accept TLS, too.
+    /// Plaintext client port of the old pods, to which the operator sends `srvr`. Port 2282 (Stackable's default) is
+    /// assumed to accept TLS as well.
     #[serde(default = "client_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub client_port: i32,
@@ -33,76 +33,77 @@ fn client_port() -> i32 {
     2181
 }
 
-/// How far the migration from `bootstrap.fromEnsemble` is to go.
+/// Controls the progress of the migration from `bootstrap.fromEnsemble`.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Migration {
-    /// Follow: the new servers follow the old ensemble without a vote; after Switch, this goes back. Switch: the old
-    /// servers are stopped one at a time, and the new ones take their votes. Finish: the same, and then there is no way
-    /// back.
+    /// Desired stage of the migration. `Follow`: the new servers replicate the old ensemble without voting; changing
+    /// from `Switch` to `Follow` rolls back. `Switch`: the old servers are stopped one at a time, and the new servers
+    /// take over their votes. `Finish`: like `Switch`, and then makes the migration irreversible.
     #[serde(default)]
     pub stage: MigrationStage,
 
-    /// Risks that do not block the switch. Unfenced: no admission policy keeps old servers from starting again, which can
-    /// lose writes. EphemeralStorage: the old servers have no volumes. DifferentSettings: `config` lacks settings of the
-    /// old servers.
+    /// Risks to accept, so that they do not block the switch. `Unfenced`: no admission policy prevents old servers from
+    /// restarting, which can lose writes. `EphemeralStorage`: the old servers have no persistent volumes.
+    /// `DifferentSettings`: `spec.config` lacks settings that the old servers have. `UnreadyEndpoints`: a client
+    /// Service also routes to pods that are not ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub accept_risks: Vec<Risk>,
 }
 
-/// A risk that blocks the switch until the user accepts it.
+/// A risk that blocks a migration's switch until it is listed in `acceptRisks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Risk {
-    /// No admission policy keeps old servers from starting again.
+    /// No admission policy prevents old servers from restarting.
     Unfenced,
-    /// The old servers have no volumes.
+    /// The old servers have no persistent volumes.
     EphemeralStorage,
-    /// The new servers lack settings of the old ones.
+    /// The new servers lack settings that the old servers have.
     DifferentSettings,
-    /// A Service for clients also routes to pods that are not ready.
+    /// A client Service also routes to pods that are not ready.
     UnreadyEndpoints,
 }
 
 impl Risk {
-    /// The instruction for accepting it.
+    /// Returns the hint that explains to the user how to accept this risk.
     pub fn acceptance(self) -> String {
         format!("add {self:?} to spec.migration.acceptRisks")
     }
 }
 
-/// How far a migration is to go.
+/// The desired stage of a migration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MigrationStage {
-    /// The old servers vote.
+    /// The old servers vote, and the new servers only replicate their data.
     #[default]
     Follow,
-    /// The new servers vote.
+    /// The new servers take over the votes. Rollback is still possible.
     Switch,
-    /// The new servers vote, and the old ones cannot return.
+    /// The new servers take over the votes, and rollback becomes impossible.
     Finish,
 }
 
-/// How far a migration is.
+/// The observed state of a migration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MigrationState {
-    /// The old servers have all votes.
+    /// The old servers hold all votes, and the new servers replicate their data.
     #[default]
     Following,
-    /// Votes move to the new servers.
+    /// Votes are moving to the new servers.
     Switching,
-    /// The new servers have all votes.
+    /// The new servers hold all votes. Rollback is still possible.
     Switched,
-    /// Votes move back to the old servers.
+    /// Votes are moving back to the old servers.
     RollingBack,
-    /// The members get their new addresses. There is no way back.
+    /// The members are being reconfigured to their new addresses. Rollback is no longer possible.
     Finishing,
-    /// The migration is over.
+    /// The migration is complete.
     Finished,
 }
 
 impl MigrationState {
-    /// As the API writes it.
+    /// The value as it appears in `status.migration.state`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Following => "Following",
@@ -115,46 +116,48 @@ impl MigrationState {
     }
 }
 
-/// The migration from a running ensemble.
+/// Observed progress of the migration from a running ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationStatus {
-    /// How far it is.
+    /// Current state of the migration.
     pub state: MigrationState,
-    /// The Service that gives the old pods their DNS names.
+    /// Name of the headless Service that provides the DNS names of the old pods.
     pub peer_service: String,
-    /// Ids whose vote is with the new server, or on its way. Their old servers are kept stopped.
+    /// Server ids whose vote has moved, or is moving, to the new server. The old servers with these ids are kept
+    /// stopped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<u8>,
-    /// The id whose old server is being started again.
+    /// Id of the old server that is being restarted to take its vote back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returning: Option<u8>,
-    /// What keeps the next vote from moving.
+    /// Problems that prevent the next vote from moving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<String>,
-    /// The old servers that have a pod.
+    /// Servers of the old ensemble that still have a pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_servers: Vec<OldServer>,
-    /// The old Services. They route to the new servers after the switch.
+    /// Names of the old ensemble's Services. After the switch, they route to the new servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
-    /// The original selectors of the old client Services, by Service. They are restored on the way back.
+    /// Original selectors of the old client Services, keyed by Service name. A rollback restores them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub selectors: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// A server of the old ensemble.
+/// Status of one server of the ensemble that is being migrated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OldServer {
-    /// Its id.
+    /// Server id of the old server.
     pub server_id: u8,
-    /// The pod it runs in.
+    /// Name of the old server's pod.
     pub pod: String,
-    /// Its mode, such as `leader`; absent if it does not serve clients or does not answer.
+    /// Mode that the old server reports, such as `leader`. Unset if the server is not serving clients or does not
+    /// respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
-    /// Its version.
+    /// ZooKeeper version that the old server reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Who may reach the servers over the network.
+//! `spec.networkPolicy`: restricts network access to the servers.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use kube::KubeSchema;
@@ -6,23 +6,22 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// A NetworkPolicy for the pods of the ensemble. It allows connections between the servers, and from the peers
-/// that are listed here. The network plugin of the cluster must support NetworkPolicies.
+/// Configures a NetworkPolicy for the ensemble's pods. The policy allows traffic between the servers and from the peers
+/// in `clientFrom` and `metricsFrom`. Requires a network plugin that enforces NetworkPolicies.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkAccess {
-    /// Whether the NetworkPolicy is created. Without it, all ports of the pods are open to the cluster's
-    /// network.
+    /// Whether to create the NetworkPolicy. If false, all ports of the pods are open to the cluster network.
     #[serde(default = "enabled")]
     pub enabled: bool,
 
-    /// Peers that may connect to the client ports, as in a NetworkPolicy. All if empty.
+    /// NetworkPolicy peers that may connect to the client ports. If empty, all sources are allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "peers_schema")]
     pub client_from: Vec<NetworkPolicyPeer>,
 
-    /// Peers that may connect to the admin port, which serves metrics and commands, e.g. Prometheus. The
-    /// operator always may. No others if empty.
+    /// NetworkPolicy peers, e.g. Prometheus, that may connect to the admin port, which serves metrics and admin
+    /// commands. The operator is always allowed. If empty, no other source is allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "peers_schema")]
     pub metrics_from: Vec<NetworkPolicyPeer>,
@@ -32,7 +31,8 @@ fn enabled() -> bool {
     true
 }
 
-/// Peers as a NetworkPolicy has them, with bounds, and refused where that would refuse them.
+/// Schema of a list of `NetworkPolicyPeer`, with size limits and CEL rules that mirror the validation of a
+/// NetworkPolicy.
 fn peers_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",

@@ -1,5 +1,5 @@
-//! The observers of an ensemble: servers that follow without a vote, for many clients and for clients
-//! far away. An autoscaler may change their number, and never that of the voters.
+//! `spec.observers`: non-voting servers that add client capacity and serve remote zones. The scale subresource changes
+//! only their number, never the number of voters.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::KubeSchema;
@@ -10,13 +10,13 @@ use super::quantities;
 use super::spec::Resources;
 use super::template::Template;
 
-/// Observers in one zone at most: each zone has its own block of ids.
+/// Maximum number of observers per zone, which is the size of each zone's block of server ids.
 pub const OBSERVERS_PER_ZONE_MAX: u8 = 31;
 
-/// Zones with observers at most: there are ids for as many blocks.
+/// Maximum number of observer zones, limited by the available blocks of server ids.
 pub const OBSERVER_ZONES_MAX: u8 = 7;
 
-/// The observers of an ensemble: they serve clients in their zone, and have no vote.
+/// Observers are non-voting servers that serve the clients in their zone.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -32,36 +32,36 @@ pub const OBSERVER_ZONES_MAX: u8 = 7;
     )
 )]
 pub struct Observers {
-    /// Number of observers in all zones together. `kubectl scale` and autoscalers change this field; if you use
-    /// them, leave it out of your manifest.
+    /// Total number of observers across all zones. `kubectl scale` and autoscalers set this field; if you use them,
+    /// omit it from your manifest.
     #[serde(default = "one")]
     #[schemars(range(min = 0, max = 200))]
     pub replicas: i32,
 
-    /// The zones with observers. Each zone gets its minReplicas, and the rest is spread evenly.
+    /// Zones in which observers run. Each zone gets its `minReplicas`, and the remaining observers are spread evenly.
     #[schemars(length(min = 1, max = 7))]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub zones: Vec<ObserverZone>,
 
-    /// CPU and memory of each observer.
+    /// Compute resources of each observer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 
-    /// Additions to the pods of observers.
+    /// Customization of the observer pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
 
-    /// Where observers store their data. It is only a copy: a new pod gets it from the leader.
+    /// Storage for the observers' data. The data is only a replica: a new pod synchronizes it from the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<ObserverStorage>,
 }
 
-/// A zone with observers.
+/// A zone in which observers run.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObserverZone {
-    /// Name of the zone: the value of the nodes' label `topology.kubernetes.io/zone`.
+    /// Name of the zone, as in the node label `topology.kubernetes.io/zone`.
     #[x_kube(
         validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')").message(
             "the name of a zone must contain only a-z, 0-9 and '-', because Services are named after it; \
@@ -77,20 +77,20 @@ pub struct ObserverZone {
     pub min_replicas: i32,
 }
 
-/// Where observers store their data.
+/// Storage for the observers' data.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ObserverStorage {
-    /// On the disk of the node, until the pod is deleted.
+    /// Stores the data on the node's local disk for the lifetime of the pod.
     #[serde(default)]
     pub ephemeral: Ephemeral,
 }
 
-/// A directory on the disk of a node.
+/// Node-local storage that shares the lifetime of its pod.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ephemeral {
-    /// Maximum size of the data, e.g. `8Gi`. A pod that exceeds it is replaced.
+    /// Maximum size of the data, e.g. `8Gi`. A pod that exceeds this limit is replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "quantities::optional")]
     #[schemars(schema_with = "size_schema")]

@@ -1,4 +1,5 @@
-//! Quantities as Kubernetes takes them: text such as `500m`, or a whole number. They are kept as text.
+//! Deserializers and schemas for Kubernetes quantities, which may be a string such as `500m` or an integer. Both forms
+//! are stored as strings.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use schemars::{Schema, json_schema};
 use serde::{Deserialize, Deserializer};
 
-/// A quantity as a person wrote it.
+/// A quantity as written in a manifest: an integer or a string.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Written {
@@ -23,18 +24,18 @@ impl From<Written> for String {
     }
 }
 
-/// Reads a quantity as text.
+/// Deserializes an integer or string quantity into a `String`.
 pub(super) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     Written::deserialize(from).map(String::from)
 }
 
-/// Reads a quantity that may be missing.
+/// Deserializes an optional integer or string quantity.
 pub(super) fn optional<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Quantity>, D::Error> {
     let written = Option::<Written>::deserialize(from)?;
     Ok(written.map(|written| Quantity(written.into())))
 }
 
-/// Reads quantities by name.
+/// Deserializes a map from resource names to integer or string quantities.
 pub(super) fn map<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<String, Quantity>, D::Error> {
@@ -45,8 +46,8 @@ pub(super) fn map<'de, D: Deserializer<'de>>(
         .collect())
 }
 
-/// A schema for one quantity with these rules, each with what it says. In a rule, `string(self)` is the text of
-/// either form.
+/// Schema of one quantity, with `rules` as pairs of CEL expression and error message. In a rule, `string(self)` works
+/// for both the integer and the string form.
 pub(super) fn schema(rules: &[(&str, &str)]) -> Schema {
     let rules: Vec<_> = rules
         .iter()
@@ -59,10 +60,10 @@ pub(super) fn schema(rules: &[(&str, &str)]) -> Schema {
     })
 }
 
-/// A schema for quantities by name, with what it says when one is none.
+/// Schema of a map of quantities. `message` is the error for a value that is not a quantity.
 ///
-/// Kubernetes 1.32 takes each quantity for as long as a whole request when it estimates what a rule costs, and refuses
-/// rules that look at the text of so many more than once.
+/// When Kubernetes 1.32 estimates the cost of a CEL rule, it assumes that each quantity may be as long as a whole
+/// request. It therefore rejects rules that convert each value to a string more than once.
 pub(super) fn map_schema(message: &str) -> Schema {
     json_schema!({
         "type": "object",

@@ -1,25 +1,25 @@
-//! What became of requests to continue without a quorum.
+//! `status.recovery`: the outcome of requests to recover from quorum loss.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The last request to recover the ensemble from the loss of its quorum (`kubectl quorate recover`), and the last
-/// recovery. Each request is decided once.
+/// The most recent request to recover from quorum loss (`kubectl quorate recover`), and the most recent recovery. The
+/// operator accepts or rejects each request only once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Recovery {
-    /// The request, as the annotation `quorate.dev/recover` had it.
+    /// Value of the `quorate.dev/recover` annotation that made the request.
     pub request: String,
-    /// Why it was refused; absent if it was accepted.
+    /// Reason why the recovery request was rejected. Unset if it was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
-    /// The pod whose data the ensemble continued with in the last recovery.
+    /// Name of the pod from whose data the ensemble was last recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The last transaction that this pod had. Later ones are lost.
+    /// Last transaction on the pod named in `from` at the time of the recovery. Later transactions are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zxid: Option<String>,
-    /// Version of the config in which only this pod votes, hexadecimal.
+    /// Hexadecimal version of the dynamic configuration in which the pod named in `from` is the only voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,
 }

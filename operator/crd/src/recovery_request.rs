@@ -1,30 +1,31 @@
-//! A person's request to continue from one server where no quorum has data any more: an annotation of the ensemble.
-//! It names what the person has seen, so that nothing else is done by it. Pure.
+//! Parses and formats the annotation that requests a recovery from one server's data after a quorum has lost its data.
+//! The request names the pod and zxid that the user saw, so that it cannot be applied to a different state.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// Annotation with the request; `kubectl quorate recover` writes it.
+/// Annotation on a `ZkEnsemble` that holds a recovery request. Written by `kubectl quorate recover`.
 pub const RECOVER_ANNOTATION: &str = "quorate.dev/recover";
 
-/// Longest request that is read, characters: seven pods with long names.
+/// Length limit of a request, in characters. Enough for seven pods with long names.
 const REQUEST_LEN_MAX: usize = 1024;
 
-/// A request.
+/// A request to recover the ensemble from the data of one pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The pod whose data the ensemble continues with.
+    /// Name of the pod from whose data the ensemble is recovered.
     pub from: String,
-    /// The last transaction that was seen there.
+    /// The last zxid that the user saw on the pod named in `from`.
     pub zxid: u64,
-    /// Pods that do not answer and never come back, as the person knows.
+    /// Unreachable pods that the user declares permanently lost.
     pub abandoned: BTreeSet<String>,
-    /// Tells this request from an earlier one that is otherwise the same; any word.
+    /// An arbitrary token, such as a timestamp, that distinguishes this request from an otherwise identical earlier
+    /// one.
     pub at: String,
 }
 
-/// Why a text is no request.
+/// The error for an annotation value that is not a valid recovery request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the annotation {RECOVER_ANNOTATION} is not a valid request ({0}); use kubectl quorate recover, or write for \
@@ -79,14 +80,14 @@ impl FromStr for Request {
     }
 }
 
-/// Reads a zxid as servers write it: `0x` and hexadecimal digits.
+/// Parses a zxid in the format that servers print: `0x` followed by hexadecimal digits.
 pub fn parse_zxid(text: &str) -> Option<u64> {
     let digits = text.strip_prefix("0x")?;
     let plain = digits.bytes().all(|b| b.is_ascii_hexdigit());
     u64::from_str_radix(digits, 16).ok().filter(|_| plain)
 }
 
-/// The text of the annotation as it is put on record: of one that is too long, the beginning.
+/// Truncates an annotation value to the request length limit, for recording in the status.
 pub fn clip(text: &str) -> String {
     text.chars().take(REQUEST_LEN_MAX).collect()
 }

@@ -1,10 +1,10 @@
-//! Keys of `zoo.cfg` in `spec.config`: how servers read them, and which are the operator's own.
+//! The `zoo.cfg` keys in `spec.config`: their alternative spellings, and which keys are reserved for the operator.
 
 use std::collections::BTreeMap;
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 
-/// The `zoo.cfg` keys that the operator writes itself, so that `spec.config` may not set them.
+/// The `zoo.cfg` keys that the operator sets, and that `spec.config` therefore may not set.
 pub const OWNED_KEYS: [&str; 22] = [
     "dataDir",
     "dataLogDir",
@@ -30,7 +30,7 @@ pub const OWNED_KEYS: [&str; 22] = [
     "ssl.quorum.hostnameVerification",
 ];
 
-/// The beginnings of `zoo.cfg` keys that the operator writes itself.
+/// Prefixes of the `zoo.cfg` keys that are reserved for the operator.
 pub const OWNED_PREFIXES: [&str; 9] = [
     "server.",
     "group.",
@@ -43,8 +43,8 @@ pub const OWNED_PREFIXES: [&str; 9] = [
     "ssl.quorum.trustStore.",
 ];
 
-/// The beginnings of keys among those that are left to the user all the same: what servers tell about themselves
-/// and to whom, and how much clients may make them hold.
+/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and client
+/// resource limits.
 pub const GIVEN_PREFIXES: [&str; 8] = [
     "quorate.log.",
     "quorate.audit.",
@@ -56,30 +56,30 @@ pub const GIVEN_PREFIXES: [&str; 8] = [
     "quorate.sessions.",
 ];
 
-/// What a key may begin with and be the same one: its name as a system property of Apache's server.
+/// Optional key prefix, from Apache's Java system properties. `zookeeper.KEY` and `KEY` name the same setting.
 const PROPERTY_PREFIX: &str = "zookeeper.";
 
-/// Returns the name of a key as servers know it.
+/// Strips the optional `zookeeper.` prefix from a key.
 pub fn bare(key: &str) -> &str {
     key.strip_prefix(PROPERTY_PREFIX).unwrap_or(key)
 }
 
-/// Whether a key is the operator's, in either spelling.
+/// Whether a key, with or without the `zookeeper.` prefix, is reserved for the operator.
 pub fn is_owned(key: &str) -> bool {
     let key = bare(key);
     let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
     (OWNED_KEYS.contains(&key) || starts(&OWNED_PREFIXES)) && !starts(&GIVEN_PREFIXES)
 }
 
-/// Returns what a person set for the key of this name, as servers read it: of both spellings, the one without
-/// the prefix counts.
+/// Looks up a setting in `spec.config`. As on the server, the plain key takes precedence over the one with the
+/// `zookeeper.` prefix.
 pub fn setting<'a>(config: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
     let plain = config.get(name);
     let found = plain.or_else(|| config.get(&format!("{PROPERTY_PREFIX}{name}")));
     found.map(String::as_str)
 }
 
-/// The map of settings with its bounds; without them the API server cannot bound the cost of rules.
+/// Schema of `spec.config`. The API server needs the size limits to estimate the cost of the CEL rules.
 pub(super) fn config_schema(_: &mut SchemaGenerator) -> Schema {
     let words = |words: &[&str], form: fn(&str) -> String, between: &str| {
         let both = words

@@ -1,7 +1,7 @@
-//! What a person asks for: the spec of a `ZkEnsemble`, its defaults and its validation rules.
+//! The spec of a `ZkEnsemble`, with its defaults and validation rules.
 //!
-//! The rules are CEL, so that the API server itself refuses a bad object with a message that says
-//! what to do, and no webhook has to be up for that. A field is here only when it has an effect.
+//! Validation uses CEL, so that the API server rejects an invalid object with an actionable message and no webhook is
+//! needed. The spec contains only fields that have an effect.
 
 use std::collections::BTreeMap;
 
@@ -164,77 +164,78 @@ use super::updates::Updates;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ZkEnsembleSpec {
-    /// Container image of the server. Defaults to the image that is configured in the operator.
+    /// Container image of the server. Defaults to the image configured in the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
-    /// Suspends the operator for this ensemble: it updates the status, and changes nothing else. The servers
-    /// keep running.
+    /// Suspends reconciliation of this ensemble. The operator still updates the status, but changes nothing else. The
+    /// servers keep running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
 
-    /// The servers that vote: they elect the leader and acknowledge every write.
+    /// The voting servers, which elect the leader and acknowledge writes.
     pub voters: Voters,
 
-    /// Servers without a vote that serve clients in their zone. None by default.
+    /// Non-voting servers that serve the clients in their zone. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observers: Option<Observers>,
 
-    /// TLS with clients and between servers. Off by default.
+    /// TLS for client connections and between servers. Disabled by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
 
-    /// Users and the super user. None by default.
+    /// Credentials of SASL users and of the superuser. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
 
-    /// Additions to the Service `NAME-client`.
+    /// Customization of the `NAME-client` Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_service: Option<ClientService>,
 
-    /// Additional Services for clients, beside `NAME-client`. None by default.
+    /// Additional client Services besides `NAME-client`. Defaults to none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub listeners: Vec<Listener>,
 
-    /// What happens to volumes that no server uses. They are kept by default.
+    /// Retention policy for volumes that are no longer in use. By default, they are retained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volumes: Option<Volumes>,
 
-    /// Continuous backup to object storage or a volume. None by default.
+    /// Continuous backup to object storage or a volume. Disabled by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
 
-    /// How the ensemble gets its first data. Empty by default. It has no effect where the volumes have data, and can be
-    /// removed once the ensemble is ready.
+    /// Source of the ensemble's initial data. If unset, the ensemble starts empty. Has no effect if the volumes already
+    /// contain data. Cannot be changed, but can be removed once the ensemble is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
 
-    /// How far the migration from `bootstrap.fromEnsemble` is to go. By default the new servers only follow.
+    /// Controls the progress of the migration from `bootstrap.fromEnsemble`. By default, the new servers replicate the
+    /// old ensemble without voting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
 
-    /// When servers may be restarted with a new spec. At any time by default.
+    /// Restricts when servers may be restarted to apply a spec change. By default, restarts may happen at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updates: Option<Updates>,
 
-    /// Who may connect to the servers over the network. Everybody by default.
+    /// Restricts network access to the servers with a NetworkPolicy. By default, access is not restricted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkAccess>,
 
-    /// Settings of `zoo.cfg`, added to those that the operator writes, e.g. `maxClientCnxns: "200"`.
-    /// A change restarts the servers one at a time, the leader last. These keys need no restart:
-    /// 4lw.commands.whitelist, DigestAuthenticationProvider.superDigest, clientTcpKeepAlive,
-    /// fsync.warningthresholdms, maxClientCnxns, maxCnxns, nio.sessionlessCnxnTimeout and quorate.log.level.
+    /// Additional `zoo.cfg` settings, e.g. `maxClientCnxns: "200"`. A change triggers a rolling restart, with the
+    /// leader last. These keys are applied without a restart: 4lw.commands.whitelist,
+    /// DigestAuthenticationProvider.superDigest, clientTcpKeepAlive, fsync.warningthresholdms, maxClientCnxns,
+    /// maxCnxns, nio.sessionlessCnxnTimeout and quorate.log.level.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "config_schema")]
     pub config: BTreeMap<String, String>,
 }
 
-/// The voters of an ensemble.
+/// The voting servers of an ensemble.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -244,8 +245,9 @@ pub struct ZkEnsembleSpec {
     )
 )]
 pub struct Voters {
-    /// Number of voters: 1, 3, 5 or 7. Three voters survive the failure of one, five of two, seven of three. A
-    /// change adds or removes voters one at a time, and keeps the volumes of removed voters.
+    /// Number of voters: 1, 3, 5 or 7. Three voters tolerate one failure, five tolerate two, and seven tolerate three.
+    /// Scaling adds or removes one voter at a time. The volumes of removed voters are retained unless
+    /// `spec.volumes.whenScaled` is `Delete`.
     #[serde(default = "default_replicas")]
     #[x_kube(
         validation = Rule::new("self in [1, 3, 5, 7]").message(
@@ -255,26 +257,26 @@ pub struct Voters {
     )]
     pub replicas: i32,
 
-    /// The volume of each voter.
+    /// Persistent volume for each voter's data.
     pub storage: Storage,
 
-    /// A second volume of each voter, for the transaction log. It can only be chosen when the ensemble is created.
-    /// By default the log is on the first volume.
+    /// Separate persistent volume for each voter's transaction log. Can only be set when the ensemble is created. By
+    /// default, the log is stored on the `storage` volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_storage: Option<Storage>,
 
-    /// CPU and memory of each voter.
+    /// Compute resources of each voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
 
-    /// How strictly voters are spread over zones and nodes. Preferred: as evenly as the cluster allows.
-    /// Required: a voter that would make the spread uneven stays pending.
+    /// Policy for spreading voters across zones and nodes. `Preferred` spreads them as evenly as the cluster allows.
+    /// `Required` leaves a voter pending if scheduling it would make the spread uneven.
     #[serde(default, skip_serializing_if = "Spread::is_default")]
     pub spread: Spread,
 
-    /// How long a voter may be unavailable, e.g. `15m`, before the operator starts a replacement that votes in
-    /// its place until it returns. So an ensemble that has lost a node or a zone survives the next failure,
-    /// too. Voters are not replaced by default. The volume of the unavailable voter is kept.
+    /// Duration, e.g. `15m`, after which the operator starts a replacement for an unavailable voter. The replacement
+    /// votes until the original returns, which restores fault tolerance after the loss of a node or zone. The volume of
+    /// the unavailable voter is retained. If unset, voters are never replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = 16),
@@ -290,18 +292,18 @@ pub struct Voters {
     )]
     pub replace_unavailable_after: Option<String>,
 
-    /// Additions to the pods of voters.
+    /// Customization of the voter pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
 }
 
-/// How strictly voters are spread over zones and nodes.
+/// Policy for spreading voters across zones and nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Spread {
-    /// As evenly as the cluster allows.
+    /// Spread the voters as evenly as the cluster allows.
     #[default]
     Preferred,
-    /// Evenly; a voter that would make the spread uneven stays pending.
+    /// Leave a voter pending if scheduling it would make the spread uneven.
     Required,
 }
 
@@ -311,30 +313,30 @@ impl Spread {
     }
 }
 
-/// What happens to volumes that no server uses.
+/// Retention policy for volumes that are no longer in use.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Volumes {
-    /// Volumes of an ensemble that is deleted.
+    /// Whether to retain or delete the volumes when the ensemble is deleted.
     #[serde(default)]
     pub when_deleted: Retention,
-    /// Volumes of voters that are removed because replicas was lowered.
+    /// Whether to retain or delete the volumes of voters that are removed by lowering `voters.replicas`.
     #[serde(default)]
     pub when_scaled: Retention,
 }
 
-/// Whether a volume is kept.
+/// Retention policy for an unused volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Retention {
-    /// It is kept until somebody deletes it.
+    /// Keep the volume until it is deleted manually.
     #[default]
     Retain,
-    /// It is deleted with its data.
+    /// Delete the volume and its data.
     Delete,
 }
 
 impl Retention {
-    /// As StatefulSets write it.
+    /// The value for a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Retain => "Retain",
@@ -343,7 +345,7 @@ impl Retention {
     }
 }
 
-/// The volume for the data of each voter. By default it is kept when the ensemble is deleted.
+/// A persistent volume for each voter. By default, it is retained when the ensemble is deleted.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -360,31 +362,34 @@ impl Retention {
     )
 )]
 pub struct Storage {
-    /// Size of each voter's volume, e.g. `10Gi`. It can be raised if the storage class allows that; the volumes
-    /// then grow one at a time.
+    /// Size of each voter's volume, e.g. `10Gi`. Can be increased if the StorageClass allows volume expansion; the
+    /// volumes are then expanded one at a time.
     #[serde(deserialize_with = "quantities::text")]
     #[schemars(schema_with = "size_schema")]
     pub size: String,
 
-    /// Storage class of the volumes. Defaults to the default class of the cluster.
+    /// Name of the StorageClass of the volumes. Defaults to the cluster's default StorageClass. Cannot be updated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
 
-    /// Labels that the operator adds to the claims once they exist. It removes none.
+    /// Labels that the operator adds to the PersistentVolumeClaims after they are created. Labels removed from this
+    /// field stay on the claims. Keys under `kubernetes.io`, except `app.kubernetes.io`, are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "labels_schema")]
     pub labels: BTreeMap<String, String>,
 
-    /// Annotations that it adds likewise. Those of `kubernetes.io` control the binding of volumes, and are refused.
+    /// Annotations that the operator adds to the PersistentVolumeClaims after they are created. Annotations removed
+    /// from this field stay on the claims. Keys under `kubernetes.io`, except `app.kubernetes.io`, are rejected because
+    /// they control volume binding.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// CPU and memory, as in a pod.
-// The rule names all resources of which a pod may have less than its limit: one for any name costs more than
-// Kubernetes 1.32 allows.
+/// Compute resource requests and limits, as for a container in a pod.
+// The CEL rule lists the resources whose request may be below their limit, because a rule over arbitrary keys exceeds
+// the cost limit of Kubernetes 1.32.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -399,12 +404,12 @@ pub struct Storage {
     )
 )]
 pub struct Resources {
-    /// Resources that the scheduler reserves, e.g. `{cpu: 500m, memory: 1Gi}`.
+    /// Compute resources that the scheduler reserves, e.g. `{cpu: 500m, memory: 1Gi}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "quantities::map")]
     #[schemars(schema_with = "resources_schema")]
     pub requests: BTreeMap<String, Quantity>,
-    /// Maximum that a server may use, e.g. `{memory: 1Gi}`.
+    /// Maximum compute resources that a server may use, e.g. `{memory: 1Gi}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "quantities::map")]
     #[schemars(schema_with = "resources_schema")]

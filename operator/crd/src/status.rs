@@ -1,7 +1,7 @@
-//! What the operator reports: the status of a `ZkEnsemble`.
+//! The status of a `ZkEnsemble`, as reported by the operator.
 //!
-//! Nothing in it changes by itself while the ensemble is at rest: numbers that move all the time
-//! belong to the servers' metrics. Otherwise every status update would wake every watcher.
+//! The status does not change while the ensemble is in a steady state, because every update wakes every watcher.
+//! Constantly changing numbers belong in the servers' metrics.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -12,45 +12,45 @@ use super::backup::BackupStatus;
 use super::migration::MigrationStatus;
 use super::tls::PeerTlsPhase;
 
-/// The types of the conditions; all but those of certificates and of the backup are always present.
+/// Condition types. All are always present, except `CertificatesValid` and `BackupHealthy`.
 pub mod condition_type {
-    /// All voters serve and run what the spec asks for.
+    /// All voters are serving and match the spec.
     pub const READY: &str = "Ready";
     /// A leader with a quorum serves writes.
     pub const QUORUM_AVAILABLE: &str = "QuorumAvailable";
-    /// The operator or the cluster is at work towards the spec.
+    /// The operator or Kubernetes is working to bring the ensemble to its desired state.
     pub const PROGRESSING: &str = "Progressing";
-    /// Something is wrong that a person may have to look at.
+    /// The ensemble has a problem that may need an administrator's attention.
     pub const DEGRADED: &str = "Degraded";
-    /// One voter may leave now, and a quorum stays: what whoever drains nodes wants to know.
+    /// One voter can be evicted now, e.g. by a node drain, without losing the quorum.
     pub const DISRUPTION_SAFE: &str = "DisruptionSafe";
-    /// Any one zone may be lost, and the voters of the others make a quorum.
+    /// The ensemble keeps its quorum if any single zone fails.
     pub const ZONE_FAULT_TOLERANT: &str = "ZoneFaultTolerant";
-    /// The certificate of the servers is there and good; present with TLS only.
+    /// The server certificate exists and is valid. Present only if TLS is enabled.
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
-    /// All writes but those of the last minutes are in the backup; present with `spec.backup` only.
+    /// The backup lags the ensemble by no more than a few minutes. Present only if `spec.backup` is set.
     pub const BACKUP_HEALTHY: &str = "BackupHealthy";
 }
 
-/// The types of operations.
+/// Values of `status.operation.type`.
 pub mod operation_type {
-    /// The ensemble begins.
+    /// The ensemble is bootstrapping.
     pub const FORMING: &str = "Forming";
-    /// Servers are restarted with the new spec.
+    /// Servers are being restarted one at a time to apply the spec.
     pub const ROLLING_UPDATE: &str = "RollingUpdate";
-    /// Voters come.
+    /// Voters are being added.
     pub const SCALING_UP: &str = "ScalingUp";
-    /// Voters go.
+    /// Voters are being removed.
     pub const SCALING_DOWN: &str = "ScalingDown";
-    /// Another server gets the vote of one that is lost, or gives it back.
+    /// A replacement is taking over the vote of an unavailable voter, or returning it.
     pub const REPLACING: &str = "Replacing";
-    /// Volumes grow.
+    /// Volumes are being expanded.
     pub const GROWING_VOLUMES: &str = "GrowingVolumes";
 
-    /// Servers take other settings while they run.
+    /// Settings are being applied to running servers, without a restart.
     pub const CHANGING_SETTINGS: &str = "ChangingSettings";
 
-    /// All of them.
+    /// All operation types.
     pub const ALL: [&str; 7] = [
         FORMING,
         ROLLING_UPDATE,
@@ -61,65 +61,65 @@ pub mod operation_type {
         CHANGING_SETTINGS,
     ];
 
-    /// The type of this name, if it is one.
+    /// Returns the operation type constant that equals `name`, if any.
     pub fn known(name: &str) -> Option<&'static str> {
         ALL.into_iter().find(|kind| *kind == name)
     }
 }
 
-/// Observed state of an ensemble.
+/// Most recently observed state of the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ZkEnsembleStatus {
-    /// Generation of the spec that this status describes; -1 until an operator has seen the object.
+    /// The `metadata.generation` that this status describes, or -1 until an operator has observed the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Id of the ensemble, set once. The servers store it on their disks, and refuse to start with another one.
+    /// Unique id of the ensemble, set once. Servers store it on their volumes, and refuse to start with a different id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ensemble_id: Option<String>,
-    /// Whether the cluster assigns the user and groups of the pods. It is set once, with the id of the ensemble.
+    /// Whether the cluster assigns the user and group ids of the pods. Set once, together with `ensembleId`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub assigned_ids: bool,
-    /// The phase of TLS between servers that the operator has configured: Disabled, Accept, Prefer or Require.
+    /// Rollout phase of TLS between servers that the operator has configured: `Disabled`, `Accept`, `Prefer` or
+    /// `Require`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_tls: Option<PeerTlsPhase>,
     /// The operator that manages the ensemble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<WorkingOperator>,
-    /// How the ensemble was bootstrapped; set before its first object is created.
+    /// Bootstrap state of the ensemble. Set before the operator creates any object for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub formation: Option<Formation>,
-    /// The members in the ensemble's config, as last seen by the operator.
+    /// Most recently observed membership in the ensemble's dynamic configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<Membership>,
-    /// The last recovery from the loss of a quorum, and the last request for one.
+    /// The most recent recovery from quorum loss, and the most recent recovery request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
-    /// The migration from `spec.bootstrap.fromEnsemble`.
+    /// Progress of the migration from `spec.bootstrap.fromEnsemble`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,
-    /// Ready, QuorumAvailable, Progressing, Degraded, DisruptionSafe, ZoneFaultTolerant, with TLS CertificatesValid,
-    /// and with a backup BackupHealthy, each with a reason and a message.
+    /// Current conditions of the ensemble: `Ready`, `QuorumAvailable`, `Progressing`, `Degraded`, `DisruptionSafe` and
+    /// `ZoneFaultTolerant`, plus `CertificatesValid` if TLS is enabled and `BackupHealthy` if a backup is configured.
     #[serde(default)]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
     /// The current leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
-    /// Number of voters.
+    /// Desired, current and ready counts of the voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voters: Option<VoterCounts>,
-    /// Number of observers; absent if there never were any.
+    /// Counts of the observers. Unset if the ensemble has never had observers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observers: Option<ObserverCounts>,
-    /// The backup; absent without `spec.backup`.
+    /// State of the backup. Unset if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
-    /// Where clients connect: the Service of the voters, one for each zone with observers, and one for each
-    /// listener.
+    /// Client endpoints: one for the voters' Service, one for each observer zone, and one for each listener.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["service"]))]
@@ -131,197 +131,197 @@ pub struct ZkEnsembleStatus {
     pub members: Vec<Member>,
 }
 
-/// The operator that manages an ensemble. Other operators do not change it.
+/// The operator that manages an ensemble. Other operators do not modify the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkingOperator {
-    /// The Lease of this operator, with its namespace: `NAMESPACE/NAME`.
+    /// Leader election Lease that identifies the managing operator, as `NAMESPACE/NAME`.
     pub lease: String,
-    /// The Lease of another operator that wants to manage the ensemble. It takes over if this operator does not
-    /// respond.
+    /// Lease of another operator that has requested to manage the ensemble. That operator takes over unless the
+    /// managing operator clears this field in time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_by: Option<String>,
 }
 
-/// How the ensemble was bootstrapped. Servers with empty volumes may vote only until this is complete, and only
-/// if the volumes of all voters are empty. Afterwards an empty volume means lost data.
+/// Bootstrap state of the ensemble. Servers with empty volumes may vote only until bootstrap is complete, and only if
+/// the volumes of all voters are empty. After bootstrap, an empty volume is treated as data loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Formation {
-    /// Number of voters with which the ensemble is bootstrapped, even if the spec changes in the meantime.
+    /// Number of voters with which the ensemble bootstraps, even if `spec.voters.replicas` changes in the meantime.
     pub voters: u8,
-    /// Whether the ensemble has had a leader with a quorum.
+    /// Whether bootstrap is complete, meaning that the ensemble has had a leader with a quorum.
     pub complete: bool,
 }
 
-/// The members in the ensemble's config. A server starts with this list unless it has a newer one, so that an
-/// old volume cannot bring back old voters.
+/// Membership in the ensemble's dynamic configuration. A server starts with this membership unless it has a newer one,
+/// so that a stale volume cannot bring back removed voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Membership {
-    /// Version of the config, hexadecimal: the zxid of the reconfiguration.
+    /// Hexadecimal version of the dynamic configuration, which is the zxid of the reconfiguration.
     pub version: String,
-    /// Ids of the servers that vote.
+    /// Server ids of the voters.
     pub voters: Vec<u8>,
-    /// The server lines of that config.
+    /// The `server.N` lines of the dynamic configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<String>,
 }
 
-/// An operation in progress.
+/// A multi-step operation that the operator is performing on the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Operation {
-    /// Forming (bootstrap), ScalingUp, ScalingDown, Replacing, RollingUpdate, ChangingSettings or
-    /// GrowingVolumes.
+    /// Type of the operation: `Forming` (bootstrap), `ScalingUp`, `ScalingDown`, `Replacing`, `RollingUpdate`,
+    /// `ChangingSettings` or `GrowingVolumes`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The current step, or what the operator waits for.
+    /// Description of the current step, or of the event that the operator is waiting for.
     pub step: String,
-    /// When it started.
+    /// Time at which the operation started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
 }
 
-/// The leader.
+/// The server that currently leads the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Leader {
-    /// Its id in the ensemble.
+    /// Server id of the leader.
     pub server_id: u8,
-    /// The pod it runs in.
+    /// Name of the leader's pod.
     pub pod: String,
 }
 
-/// Number of voters.
+/// Desired, current and ready counts of the voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VoterCounts {
-    /// Voters that the spec wants.
+    /// Desired number of voters.
     pub desired: i32,
-    /// Voters that have a pod.
+    /// Number of voters that have a pod.
     pub current: i32,
-    /// Voters that serve clients.
+    /// Number of voters that are serving clients.
     pub ready: i32,
-    /// Ready of desired, as `kubectl get` shows it.
+    /// Ready and desired voters, e.g. `2/3`, as shown by `kubectl get`.
     pub summary: String,
-    /// Number of zones in which voters run; absent if the nodes have no zone label.
+    /// Number of zones in which voters run. Unset if the nodes have no zone label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<i32>,
 }
 
-/// Counts of observers.
+/// Counts of the observers, in total and per zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ObserverCounts {
-    /// Observers that have a pod.
+    /// Number of observers that have a pod.
     pub replicas: i32,
-    /// Observers that serve clients.
+    /// Number of observers that are serving clients.
     pub ready_replicas: i32,
-    /// Ready of wanted, as `kubectl get` shows it.
+    /// Ready and desired observers, e.g. `2/3`, as shown by `kubectl get`.
     pub summary: String,
-    /// Selects the pods of observers, for autoscalers.
+    /// Label selector for the observer pods, used by autoscalers through the scale subresource.
     pub selector: String,
-    /// The zones that have or had observers.
+    /// Status of each zone that has or had observers.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub zones: Vec<ObserverZoneStatus>,
 }
 
-/// The observers of one zone.
+/// Status of the observers in one zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ObserverZoneStatus {
-    /// The zone.
+    /// Name of the zone.
     pub name: String,
-    /// Server id of the observer in the pod with ordinal 0. Each zone has its own block of ids.
+    /// Server id of the zone's observer with pod ordinal 0. Each zone has its own block of server ids.
     pub id_base: u8,
-    /// Observers that are wanted in this zone.
+    /// Desired number of observers in this zone.
     pub desired: i32,
-    /// Observers that have a pod in this zone.
+    /// Number of observers in this zone that have a pod.
     pub current: i32,
-    /// Observers that serve clients in this zone.
+    /// Number of observers in this zone that are serving clients.
     pub ready: i32,
 }
 
-/// Where clients connect.
+/// The addresses at which clients can connect through one Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint {
-    /// The Service.
+    /// Name of the Service.
     pub service: String,
-    /// Connect string without TLS; absent if there is no such port, or no address yet.
+    /// Connect string for plaintext connections. Unset if the Service has no plaintext port, or no address yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain: Option<String>,
-    /// Connect string with TLS; absent if there is no such port, or no address yet.
+    /// Connect string for TLS connections. Unset if the Service has no TLS port, or no address yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<String>,
-    /// The node port without TLS, if there is one.
+    /// Node port for plaintext connections, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain_node_port: Option<i32>,
-    /// The node port with TLS, if there is one.
+    /// Node port for TLS connections, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_node_port: Option<i32>,
 }
 
-/// One voter.
+/// Status of one voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// Its id in the ensemble: the ordinal of its pod plus one.
+    /// Server id of the voter, which is its pod's ordinal plus one.
     pub server_id: u8,
-    /// The pod it runs in.
+    /// Name of the voter's pod.
     pub pod: String,
-    /// Whether the server has a vote. A server that joins or was removed has none.
+    /// Whether the server currently has a vote. False for a joining or removed member.
     #[serde(default)]
     pub votes: bool,
-    /// The node of the pod; absent until it is scheduled.
+    /// Name of the node that the pod is scheduled on. Unset until the pod is scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The zone of the node, or of its last node; absent if the node has no zone label.
+    /// Zone of the pod's current or most recent node. Unset if the node has no zone label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Its role in the ensemble.
+    /// Role that the server reports.
     pub role: MemberRole,
-    /// The state of its pod and server.
+    /// State of the voter's pod and server.
     pub state: MemberState,
 }
 
-/// The role of a server in the ensemble, as the server reports it.
+/// The role that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MemberRole {
-    /// It is the leader.
+    /// The server is the leader.
     Leader,
-    /// It is a follower.
+    /// The server is a follower.
     Follower,
-    /// It is an observer.
+    /// The server is an observer.
     Observer,
-    /// It is looking for a leader.
+    /// The server is in leader election.
     Looking,
     /// The server did not report its role.
     Unknown,
 }
 
-/// The state of a voter.
+/// The state of a voter's pod and server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MemberState {
-    /// It has no pod.
+    /// The voter has no pod.
     Missing,
-    /// Its pod is not running yet: it waits for a node, a volume or the image.
+    /// The pod is not running yet, because it is waiting for a node, a volume or its image.
     Pending,
-    /// Its container keeps crashing.
+    /// The server container is crash-looping.
     Crashing,
-    /// Its pod is running, but the server does not answer the operator.
+    /// The pod is running, but the server does not respond to the operator.
     Unreachable,
-    /// The server answers, but does not serve clients yet: it is looking for a leader, or synchronizing with
-    /// it.
+    /// The server responds but does not serve clients yet, because it is in leader election or synchronizing with the
+    /// leader.
     Joining,
-    /// It serves clients.
+    /// The server is serving clients.
     Serving,
 }
 
-/// `metav1.Condition` as a list keyed by type, written out so that the schema stays structural.
+/// Schema of a list of `metav1.Condition` keyed by type. Written by hand to keep the schema structural.
 fn conditions_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",

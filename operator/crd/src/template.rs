@@ -1,5 +1,5 @@
-//! What a person may add to pods. Fields of a pod that the operator decides itself are not here, so
-//! that nobody can break them.
+//! The pod fields that users may customize. Fields that the operator controls are deliberately left out, so that users
+//! cannot break them.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::containers::{ExtraContainer, Variable};
 use super::files::{FileMount, FileVolume};
 
-/// Additions to the pods of the voters or of the observers. A change restarts them one at a time.
+/// Customization of the voter or observer pods. A change triggers a rolling restart of those pods.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -26,11 +26,11 @@ use super::files::{FileMount, FileVolume};
     )
 )]
 pub struct Template {
-    /// Labels of each pod, beside those of the operator.
+    /// Additional labels for each pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "labels_schema")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations of each pod, beside those of the operator.
+    /// Additional annotations for each pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
@@ -38,7 +38,7 @@ pub struct Template {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "strings_schema")]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints of nodes that the pods tolerate.
+    /// Tolerations of the pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(
         validation = Rule::new(
@@ -50,83 +50,86 @@ pub struct Template {
     )]
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
-    /// Additional rules for the placement of the pods, beside the spread over zones and nodes.
+    /// Scheduling constraints of the pods, in addition to the operator's spread across zones and nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
-    /// PriorityClass of the pods.
+    /// Name of the PriorityClass of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
-    /// Secrets for pulling the image from its registry.
+    /// Secrets to use for pulling the pods' images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub image_pull_secrets: Vec<LocalObjectReference>,
-    /// Secrets and ConfigMaps with files that are used in settings, such as `quorate.traces.caFile`.
+    /// Additional volumes of the pods, e.g. a Secret or ConfigMap with the file that `quorate.traces.caFile` refers to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub volumes: Vec<FileVolume>,
-    /// Where the server has these volumes, read-only.
+    /// Volumes from `volumes` to mount read-only into the server container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["mountPath"]))]
     pub volume_mounts: Vec<FileMount>,
-    /// Environment variables of the server. Its settings belong into `spec.config`.
+    /// Environment variables to set in the server container. Use `spec.config` for server settings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub env: Vec<Variable>,
-    /// Containers beside the server. They need `containers` in `pods.allow` of the operator's chart.
+    /// Containers that run alongside the server. Requires `containers` in the `pods.allow` value of the operator's
+    /// chart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub sidecars: Vec<ExtraContainer>,
-    /// Containers that run to their end before the server starts. They need the same permission.
+    /// Containers that run to completion before the server starts. Requires `containers` in the `pods.allow` value of
+    /// the operator's chart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub init_containers: Vec<ExtraContainer>,
-    /// The user and groups of the pods. They need `securityContext` in `pods.allow` of the operator's chart.
+    /// User and group ids of the pods. Requires `securityContext` in the `pods.allow` value of the operator's chart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security_context: Option<PodIds>,
-    /// The service account of the pods, which `pods.allowedServiceAccounts` of the operator's chart must list. Its token is
-    /// not mounted.
+    /// Name of the pods' service account. Must be listed in the `pods.allowedServiceAccounts` value of the operator's
+    /// chart. The service account token is not mounted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// Each replaces the operator's constraint with the same `topologyKey`. Without a `labelSelector`, it selects the
-    /// servers of this template.
+    /// Topology spread constraints of the pods. Each replaces the operator's constraint with the same `topologyKey`. A
+    /// constraint without a `labelSelector` selects the pods that this template applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
-    /// How long a pod may take to stop. The server needs five seconds to transfer its leadership. Defaults to 30.
+    /// Duration in seconds that a pod has to terminate gracefully. The server needs five seconds for a leadership
+    /// transfer. Defaults to 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 600))]
     pub termination_grace_period_seconds: Option<i32>,
 }
 
-/// The user and groups of a pod. Each defaults to 65532, or to the id that the cluster assigns.
+/// User and group ids of a pod. Each defaults to 65532, or to the id that the cluster assigns.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodIds {
-    /// The user of the containers. It cannot be root.
+    /// User id that the containers run as. Must not be 0 (root).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub run_as_user: Option<i32>,
-    /// Their primary group.
+    /// Primary group id that the containers run as.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub run_as_group: Option<i32>,
-    /// The group that owns the volumes.
+    /// Id of the group that owns the pod's volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub fs_group: Option<i32>,
-    /// Further groups. None by default.
+    /// Additional group ids of the containers' processes. Defaults to none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub supplemental_groups: Vec<i32>,
 }
 
-/// Keys that the operator or Kubernetes set themselves.
+/// CEL rule that rejects the label and annotation keys reserved for the operator.
 fn keys_rule() -> serde_json::Value {
     serde_json::json!([{
         "rule": "self.all(key, !key.startsWith('quorate.dev/') && !(key in ['app.kubernetes.io/name', \

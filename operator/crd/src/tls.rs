@@ -1,11 +1,11 @@
-//! TLS of an ensemble: who speaks it, and by whose certificates.
+//! `spec.tls`: the TLS modes for client and server-to-server connections, and the source of the certificates.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// TLS with clients and between servers. Without `secretName` and `issuerRef` the operator creates a CA and
-/// certificates for the ensemble in the Secrets `NAME-ca` and `NAME-tls`, and renews them.
+/// TLS for client connections and between servers. If neither `secretName` nor `issuerRef` is set, the operator creates
+/// and renews a CA and a server certificate in the Secrets `NAME-ca` and `NAME-tls`.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -22,16 +22,16 @@ use serde::{Deserialize, Serialize};
     )
 )]
 pub struct Tls {
-    /// TLS with clients.
+    /// TLS for client connections.
     #[serde(default)]
     pub client: ClientTls,
 
-    /// TLS between the servers.
+    /// TLS for connections between servers.
     #[serde(default)]
     pub peer: PeerTls,
 
-    /// Name of a Secret of type kubernetes.io/tls with your own certificate for the servers. With peer.mode
-    /// Require the Secret needs ca.crt, and the certificate the name *.NAME-peers.NAMESPACE.svc.DOMAIN.
+    /// Name of a Secret of type `kubernetes.io/tls` with your own server certificate. If `peer.mode` is `Require`, the
+    /// Secret must contain `ca.crt`, and the certificate must be valid for `*.NAME-peers.NAMESPACE.svc.DOMAIN`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(
         validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')").message(
@@ -41,15 +41,15 @@ pub struct Tls {
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
 
-    /// An issuer of cert-manager that signs the certificate of the servers. The operator creates a Certificate
-    /// `NAME-tls-issued`, whose Secret has the same name, and cert-manager renews it. With peer.mode Require
-    /// the issuer must provide ca.crt.
+    /// The cert-manager issuer that signs the server certificate. The operator creates a Certificate named
+    /// `NAME-tls-issued`, which cert-manager stores in a Secret of the same name and renews. If `peer.mode` is
+    /// `Require`, the issuer must provide `ca.crt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerRef>,
 }
 
 impl Tls {
-    /// Name of the Secret with the certificate of the servers of an ensemble.
+    /// Returns the name of the Secret that holds the server certificate of the ensemble named `ensemble`.
     pub fn secret_of(&self, ensemble: &str) -> String {
         match (&self.secret_name, &self.issuer_ref) {
             (Some(name), _) => name.clone(),
@@ -59,7 +59,7 @@ impl Tls {
     }
 }
 
-/// An issuer of cert-manager.
+/// A reference to a cert-manager issuer.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IssuerRef {
@@ -72,7 +72,7 @@ pub struct IssuerRef {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 
-    /// Kind of the issuer: Issuer (in this namespace), ClusterIssuer, or the kind of an external issuer.
+    /// Kind of the issuer: `Issuer` (in the ensemble's namespace), `ClusterIssuer`, or the kind of an external issuer.
     #[serde(default = "issuer_kind")]
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Z][A-Za-z0-9]*$"))]
     pub kind: String,
@@ -94,59 +94,60 @@ fn issuer_group() -> String {
     "cert-manager.io".to_owned()
 }
 
-/// TLS with clients.
+/// TLS settings for client connections.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientTls {
-    /// Disabled: without TLS on port 2181. Allow: without TLS on 2181, and with TLS on 2281. Require: only with
-    /// TLS on 2281. A change restarts the servers one at a time.
+    /// TLS mode for clients. `Disabled`: plaintext on port 2181. `Allow`: plaintext on port 2181 and TLS on port 2281.
+    /// `Require`: only TLS on port 2281. A change triggers a rolling restart.
     #[serde(default)]
     pub mode: ClientTlsMode,
 }
 
-/// How clients may connect.
+/// The TLS mode for client connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ClientTlsMode {
-    /// Without TLS.
+    /// Clients connect in plaintext only.
     #[default]
     Disabled,
-    /// Without TLS, and with TLS on a separate port.
+    /// Clients connect in plaintext, or with TLS on a separate port.
     Allow,
-    /// With TLS only.
+    /// Clients connect with TLS only.
     Require,
 }
 
-/// TLS between the servers.
+/// TLS settings for connections between servers.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerTls {
-    /// Disabled, or Require: servers only accept each other with a certificate. Turning it on later restarts
-    /// each server three times. It cannot be turned off.
+    /// TLS mode between servers. `Disabled`: plaintext. `Require`: mutual TLS. Enabling TLS on a running ensemble
+    /// restarts each server three times. Once enabled, it cannot be disabled.
     #[serde(default)]
     pub mode: PeerTlsMode,
 }
 
-/// How servers connect to each other.
+/// The TLS mode for connections between servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PeerTlsMode {
-    /// Without TLS.
+    /// Servers connect to each other in plaintext.
     #[default]
     Disabled,
-    /// With TLS only.
+    /// Servers connect to each other with mutual TLS only.
     Require,
 }
 
-/// The phases in which TLS between servers is turned on. Servers in adjacent phases can connect to each other.
+/// The phases of enabling TLS between servers by rolling restarts. Servers in adjacent phases can connect to each
+/// other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PeerTlsPhase {
     /// Servers neither use nor accept TLS.
     #[default]
     Disabled,
-    /// They connect without TLS, and accept both.
+    /// Servers connect in plaintext, and accept both plaintext and TLS.
     Accept,
-    /// They connect with TLS, and accept both.
+    /// Servers connect with TLS, and accept both plaintext and TLS.
     Prefer,
-    /// They use and accept only TLS.
+    /// Servers use and accept only TLS.
     Require,
 }
 

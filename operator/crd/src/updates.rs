@@ -1,36 +1,36 @@
-//! When servers may be restarted.
+//! `spec.updates`: maintenance windows and pausing for rolling restarts.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// When running servers may be restarted, with a new spec or on request. Servers that do not work are restarted
-/// at any time, and other changes are made at any time.
+/// Restricts when healthy servers may be restarted, whether for a spec change or on request. Restarts of failed servers
+/// and changes that need no restart are not restricted.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Updates {
-    /// Pauses all restarts of running servers.
+    /// If true, pauses all restarts of healthy servers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 
-    /// When running servers may be restarted; at any time if empty.
+    /// Maintenance windows in which healthy servers may be restarted. If empty, restarts may happen at any time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub windows: Vec<Window>,
 }
 
-/// A weekly time window, in UTC.
+/// A weekly maintenance window, in UTC.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Window {
-    /// The days on which the window begins; every day if empty.
+    /// Days of the week on which the window starts. If empty, it starts every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7))]
     #[schemars(extend("x-kubernetes-list-type" = "set"))]
     pub days: Vec<Day>,
 
-    /// When the window begins, in hours and minutes, e.g. `02:30`.
+    /// Start time of the window as `HH:MM` in UTC, e.g. `02:30`.
     #[schemars(length(max = 5))]
     #[x_kube(
         validation = Rule::new("self.matches('^([01][0-9]|2[0-3]):[0-5][0-9]$')").message(
@@ -39,7 +39,7 @@ pub struct Window {
     )]
     pub start: String,
 
-    /// How long the window lasts, e.g. `2h`. It may end on the next day.
+    /// Length of the window, e.g. `2h`. The window may extend into the next day.
     #[schemars(
         length(min = 2, max = 16),
         regex(pattern = "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$")

@@ -1,4 +1,4 @@
-//! The book: every page of `docs/`, in the order of `SUMMARY.md`, as HTML.
+//! Builds the HTML book from the pages in `docs/` with mdBook, in the order of `SUMMARY.md`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,15 +12,15 @@ use quorate_e2e::tools::conda;
 
 use super::{links, pages};
 
-/// The table of contents.
+/// File name of mdBook's table of contents.
 const SUMMARY: &str = "SUMMARY.md";
 
-/// Builds the book of the pages in `source` into `out`, where nothing but an older one may be.
+/// Builds the book from the pages in `source` into `out`, which must be absent, empty or a previous build.
 ///
 /// # Errors
-/// When it cannot be built, a page is not in `SUMMARY.md`, or a link or an image leads nowhere.
+/// Fails if mdBook fails, a page is missing from `SUMMARY.md`, or a link or image is broken.
 pub fn build(source: &Path, out: &Path) -> Result<Built> {
-    // mdBook empties it.
+    // mdBook deletes the contents of `out`, so refuse a directory that holds anything but a book.
     let is_free =
         out.join("index.html").is_file() || !out.exists() || out.read_dir()?.next().is_none();
     ensure!(
@@ -47,16 +47,16 @@ pub fn build(source: &Path, out: &Path) -> Result<Built> {
     })
 }
 
-/// What was built.
+/// Statistics of a book build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Built {
-    /// How many pages it has.
+    /// Number of pages in the book.
     pub pages: usize,
-    /// How many links and images were followed.
+    /// Number of links and images that were checked.
     pub links: usize,
 }
 
-/// The pages that the table of contents links to.
+/// Returns the pages that `SUMMARY.md` links to.
 fn listed(source: &Path) -> Result<BTreeSet<PathBuf>> {
     let summary = fs::read_to_string(source.join(SUMMARY)).context(SUMMARY)?;
     let links = Parser::new(&summary).filter_map(|event| {

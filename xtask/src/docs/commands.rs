@@ -1,8 +1,9 @@
-//! Holds commands against what there is: recipes of the justfile with what these call, programs of this checkout
-//! with their subcommands and options, packages and targets for Cargo, tests by their filter.
+//! Checks that the shell commands in the documentation exist: `just` recipes and the commands they run, this
+//! workspace's binaries with their subcommands and options, Cargo packages and targets, and test filters.
 //!
-//! Nothing is run but `--help`: a program that reads the words before it says there whether it knows them. Of a
-//! pipeline the first command is looked at. Programs of others are not; they are when a block is run.
+//! The commands are not executed. Each binary is called with the documented arguments plus `--help`, which fails on an
+//! unknown argument. Only the first command of a pipeline is checked. Third-party programs are skipped; they are
+//! exercised only when a code block is actually run.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,24 +15,24 @@ use serde::Deserialize;
 use super::root;
 use quorate_e2e::shell;
 
-/// Programs of this checkout that read their own words, with their packages.
+/// Paths of this workspace's binaries, whose command lines are validated with `--help`.
 #[derive(Debug, Clone)]
 pub struct Programs {
-    /// `quorate-e2e`.
+    /// Path of the `quorate-e2e` binary.
     pub harness: PathBuf,
-    /// `quorate-bench`.
+    /// Path of the `quorate-bench` binary.
     pub bench: PathBuf,
-    /// `xtask`.
+    /// Path of the `xtask` binary.
     pub xtask: PathBuf,
-    /// `quorate`.
+    /// Path of the `quorate` server binary.
     pub server: PathBuf,
-    /// `quorate-operator`.
+    /// Path of the `quorate-operator` binary.
     pub operator: PathBuf,
-    /// `kubectl-quorate`.
+    /// Path of the `kubectl-quorate` binary.
     pub plugin: PathBuf,
 }
 
-/// The words of Cargo that the pages and recipes use.
+/// A parser for the subset of Cargo's command line that the documentation and the `just` recipes use.
 #[derive(Debug, Parser)]
 #[command(name = "cargo", disable_help_flag = true)]
 struct Cargo {
@@ -77,13 +78,13 @@ struct Cargo {
     words: Vec<String>,
 }
 
-/// Options of `quorate cli` that have a value.
+/// Options of `quorate cli` that take a value.
 const OPTIONS_OF_CLI: [&str; 5] = ["server", "timeout", "tls-ca", "tls-cert", "tls-key"];
 
-/// Jobs of Cargo whose words are looked at.
+/// The Cargo subcommands whose arguments are checked.
 const JOBS: [&str; 4] = ["build", "install", "run", "test"];
 
-/// What `cargo metadata` says.
+/// The relevant part of the output of `cargo metadata`.
 #[derive(Debug, Deserialize)]
 struct Metadata {
     packages: Vec<Package>,
@@ -103,7 +104,7 @@ struct Target {
     kind: Vec<String>,
 }
 
-/// Knows what there is.
+/// Validates documented commands against the workspace's binaries, packages and recipes.
 #[derive(Debug)]
 pub struct Commands {
     programs: Programs,
@@ -111,10 +112,10 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// Asks Cargo for the packages of this checkout.
+    /// Creates a checker, loading the workspace's packages from `cargo metadata`.
     ///
     /// # Errors
-    /// When Cargo does not answer.
+    /// Fails if `cargo metadata` fails.
     pub fn new(programs: Programs) -> Result<Self> {
         let mut cargo = Command::new("cargo");
         cargo.args([
@@ -131,10 +132,10 @@ impl Commands {
         })
     }
 
-    /// Checks each command of a block; returns those that are of others, by their programs.
+    /// Checks each command in a code block. Returns the names of the third-party programs that were skipped.
     ///
     /// # Errors
-    /// With the first command that there is not.
+    /// Fails on the first invalid command.
     pub fn check(&self, block: &str) -> Result<Vec<String>> {
         let mut others = Vec::new();
         for line in lines(block) {
@@ -146,7 +147,7 @@ impl Commands {
         Ok(others)
     }
 
-    /// Whether it is a command of ours.
+    /// Checks one command. Returns false if it runs a third-party program and was skipped.
     fn check_words(&self, words: &[String]) -> Result<bool> {
         let Some((program, rest)) = words.split_first() else {
             return Ok(true);
@@ -160,7 +161,7 @@ impl Commands {
             (_, Some("quorate-e2e"), _) => help(&self.programs.harness, rest)?,
             (_, Some("quorate-bench"), _) => help(&self.programs.bench, rest)?,
             (_, Some("xtask"), _) => help(&self.programs.xtask, rest)?,
-            // `eval "$(./run env)"`
+            // Check the recipe inside a command substitution, as in `eval "$(./run env)"`.
             ("eval", _, [inner]) if inner.starts_with("$(./run ") => {
                 self.check(inner.trim_start_matches("$(").trim_end_matches(')'))?;
             }
@@ -175,7 +176,8 @@ impl Commands {
         Ok(true)
     }
 
-    /// A recipe that there is, with so many arguments, whose own commands are right.
+    /// Checks with a dry run that a `just` recipe exists and accepts these arguments, then checks the commands that it
+    /// would run.
     fn recipe(&self, words: &[String]) -> Result<()> {
         ensure!(!words.is_empty(), "./run lists the jobs; name one");
         let mut just = Command::new("just");
@@ -255,7 +257,7 @@ impl Package {
     }
 }
 
-/// Whether a source file below `directory` names a function or a module so.
+/// Whether any Rust file under `directory` declares a function or module whose first line contains `word`.
 fn has_test(directory: &Path, word: &str) -> Result<bool> {
     let mut left = vec![directory.to_owned()];
     while let Some(next) = left.pop() {
@@ -281,7 +283,7 @@ fn has_test(directory: &Path, word: &str) -> Result<bool> {
     Ok(false)
 }
 
-/// Lets a program read the words, and then say how it is used.
+/// Checks that `program` accepts the arguments, by appending `--help` and expecting a usage message.
 fn help(program: &Path, words: &[String]) -> Result<()> {
     let mut command = Command::new(program);
     let own = words.iter().take_while(|word| *word != "--");
@@ -292,7 +294,8 @@ fn help(program: &Path, words: &[String]) -> Result<()> {
     }
 }
 
-/// `quorate cli` takes what stands behind the command for the command's own, and connects.
+/// Checks a `quorate cli` command line. The client command is looked up in `quorate cli help`, because a `--help` after
+/// it would be taken as its argument and the CLI would connect.
 fn cli(server: &Path, words: &[String]) -> Result<()> {
     let mut options = vec!["cli".to_owned()];
     let mut left = words.iter();
@@ -311,7 +314,7 @@ fn cli(server: &Path, words: &[String]) -> Result<()> {
     help(server, &options)
 }
 
-/// The lines of a block, those that go on behind a backslash as one.
+/// Splits a code block into command lines, joining backslash continuations and dropping blank lines and comments.
 fn lines(block: &str) -> Vec<String> {
     let joined = block.replace("\\\n", " ");
     let lines = joined.lines().map(str::trim);
@@ -321,7 +324,7 @@ fn lines(block: &str) -> Vec<String> {
         .collect()
 }
 
-/// The words of the first command of a line, without comments and settings of variables.
+/// Splits the first command of a line into shell words, without comments and leading variable assignments.
 fn words(line: &str) -> Option<Vec<String>> {
     let words = shlex::split(line)?.into_iter();
     let is_setting = |word: &String| {

@@ -1,4 +1,4 @@
-//! Whether links, their anchors and images lead somewhere, by lychee. Links to other sites are not followed.
+//! Checks links, anchors and images with lychee. External links are not checked.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,11 +9,11 @@ use serde::Deserialize;
 
 use quorate_e2e::tools::conda;
 
-/// What lychee prints.
+/// The relevant part of lychee's JSON report.
 #[derive(Deserialize)]
 struct Report {
     successful: usize,
-    /// By the page that has them.
+    /// Broken links, keyed by the page that contains them.
     error_map: BTreeMap<String, Vec<Dead>>,
 }
 
@@ -22,15 +22,16 @@ struct Dead {
     url: String,
 }
 
-/// Follows the links of the `pages` in `root`, a glob of HTML or Markdown files, and says how many.
+/// Checks the links in the HTML or Markdown files under `root` that match the glob `pages`. Returns the number of valid
+/// links.
 ///
 /// # Errors
-/// With each that leads nowhere.
+/// Fails if any link is broken, and lists all broken links.
 pub fn check(root: &Path, pages: &str) -> Result<usize> {
     let root = root.canonicalize()?;
     let output = Command::new(conda::LYCHEE.program()?)
         .args(["--offline", "--include-fragments", "--no-progress"])
-        // mdBook's page with the whole book has the same links under other anchors.
+        // Skip mdBook's single-page print view, which repeats all links under different anchors.
         .args(["--exclude-path", r"print\.html$", "--format", "json"])
         .arg("--root-dir")
         .args([&root, Path::new(pages)])

@@ -1,5 +1,5 @@
-//! The strings of our programs that people may see: literals outside of tests, and the doc comments from which clap
-//! and schemars make help texts and descriptions.
+//! Extracts user-visible strings from Rust sources: string literals outside tests, and the doc comments that clap and
+//! schemars turn into help texts and descriptions.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,25 +10,25 @@ use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta};
 
-/// Derives that show doc comments to people.
+/// Derive macros that expose doc comments to users.
 const SHOWING: [&str; 5] = ["Args", "JsonSchema", "Parser", "Subcommand", "ValueEnum"];
 
-/// Attributes whose strings are for those who read the source.
+/// Attributes whose string arguments are never shown to users.
 const FOR_READERS: [&str; 4] = ["allow", "cfg", "cfg_attr", "expect"];
 
-/// A string and the line on which it begins, counted from 1.
+/// A user-visible string found in a source file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Text {
-    /// The line.
+    /// The 1-based line on which the string starts.
     pub line: usize,
-    /// What it says, without escapes.
+    /// The string's value, with escape sequences resolved.
     pub text: String,
 }
 
-/// The files of a crate that are in its programs, each with its strings.
+/// Returns each non-test source file reachable from a crate's `lib.rs` or `main.rs`, with its user-visible strings.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// Fails if a file cannot be read or parsed.
 pub fn of_crate(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
     let source = directory.join("src");
     let mut left: Vec<(PathBuf, PathBuf)> = ["lib.rs", "main.rs"]
@@ -54,10 +54,10 @@ pub fn of_crate(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
     Ok(found)
 }
 
-/// The strings in the text of a source.
+/// Returns the user-visible strings in Rust source code.
 ///
 /// # Errors
-/// When it is not Rust.
+/// Fails if `source` is not valid Rust.
 pub fn texts(source: &str) -> Result<Vec<Text>> {
     Ok(read(source)?.texts)
 }
@@ -68,15 +68,15 @@ fn read(source: &str) -> Result<Strings> {
     Ok(strings)
 }
 
-/// What is found in one file.
+/// A syntax tree visitor that collects the user-visible strings and the submodules of one file.
 #[derive(Default)]
 struct Strings {
     texts: Vec<Text>,
-    /// Modules in files of their own, as paths below the directory of this one.
+    /// Submodules declared as `mod name;`, as paths relative to this module's directory.
     modules: Vec<PathBuf>,
-    /// The modules around what is visited.
+    /// Path of the inline modules that enclose the item being visited.
     around: PathBuf,
-    /// Whether doc comments are shown to people here.
+    /// Whether the type being visited exposes its doc comments to users.
     shows_docs: bool,
 }
 
@@ -106,7 +106,7 @@ fn shows_docs(attributes: &[Attribute]) -> bool {
 }
 
 impl Strings {
-    /// Doc comments in the tokens of a macro are for those who read the source.
+    /// Collects the string literals in a macro's tokens, skipping doc comments, which users do not see.
     fn tokens(&mut self, tokens: TokenStream) {
         let mut is_doc = false;
         for token in tokens {
@@ -124,7 +124,7 @@ impl Strings {
         }
     }
 
-    /// Each line of a doc comment is an attribute; a sentence may go over several.
+    /// Collects one line of a doc comment. Consecutive lines are merged, because a phrase may span several.
     fn doc(&mut self, attribute: &Attribute) {
         let Meta::NameValue(pair) = &attribute.meta else {
             return;

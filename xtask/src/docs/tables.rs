@@ -1,19 +1,19 @@
-//! Tables on pages.
+//! Parses Markdown tables in documentation pages.
 
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
-/// A cell of a table.
+/// A cell of a Markdown table.
 #[derive(Debug, Default)]
 pub struct Cell {
-    /// All of its text.
+    /// The cell's full text, including code spans.
     pub text: String,
-    /// Its pieces of code.
+    /// The cell's inline code spans.
     pub code: Vec<String>,
-    /// Its text without the code.
+    /// The cell's text without its code spans.
     pub beside: String,
 }
 
-/// The rows of the first table in this part of a page, without its head.
+/// Returns the body rows of the first table in a Markdown fragment.
 pub fn rows(part: &str) -> Vec<Vec<Cell>> {
     let mut rows: Vec<Vec<Cell>> = Vec::new();
     for event in Parser::new_ext(part, Options::ENABLE_TABLES) {

@@ -1,7 +1,7 @@
-//! The project's terms in the texts that users see.
+//! Checks that user-facing texts use the project's terminology.
 //!
-//! The table of terms is in `docs/development.md`. What its column "not" has as code is refused: phrases that can mean
-//! nothing but the term of their row.
+//! The table of terms is in `docs/development.md`. Phrases formatted as code in its "not" column are banned. Only
+//! unambiguous phrases, which can only mean the term in their row, are formatted that way.
 
 use std::fmt::{self, Display, Formatter};
 use std::fs;
@@ -12,13 +12,13 @@ use regex::Regex;
 
 use super::{sources, tables};
 
-/// The page with the table.
+/// The page that contains the table of terms.
 pub const PAGE: &str = "docs/development.md";
 
-/// The heading above it.
+/// The heading of the section that contains the table of terms.
 const HEADING: &str = "\n## Terms\n";
 
-/// Texts for users beside the strings of the programs.
+/// Files and directories with user-facing text, which are checked in addition to the strings in Rust sources.
 const TEXTS: [&str; 10] = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -32,13 +32,14 @@ const TEXTS: [&str; 10] = [
     "server/node/src/admin/page",
 ];
 
-/// Endings of the files that have them.
+/// Extensions of the files that are checked for banned phrases.
 const ENDINGS: [&str; 7] = ["html", "js", "json", "md", "tpl", "txt", "yaml"];
 
-/// Between two words of a phrase: a line may end there, in a comment or in a string.
+/// Regex for the gap between two words of a phrase. Also matches a line break with a comment marker or a string
+/// continuation.
 const GAP: &str = r"[\s\\#/*>]+";
 
-/// A phrase that is refused.
+/// A banned phrase, with the term to use instead.
 #[derive(Debug)]
 pub struct Phrase {
     text: String,
@@ -46,14 +47,14 @@ pub struct Phrase {
     pattern: Regex,
 }
 
-/// A refused phrase in a text.
+/// An occurrence of a banned phrase.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Counted from 1.
+    /// The 1-based line number of the occurrence.
     pub line: usize,
-    /// As the table has it.
+    /// The banned phrase, as spelled in the table of terms.
     pub phrase: String,
-    /// What to say.
+    /// The term to use instead.
     pub term: String,
 }
 
@@ -64,7 +65,7 @@ impl Display for Finding {
     }
 }
 
-/// The page before its table of terms, the table, and the page after it.
+/// Splits the page into the text before the Terms section, the body of that section, and the text after it.
 fn parts(page: &str) -> Result<(&str, &str, &str)> {
     let at = page.find(HEADING);
     let at = at.with_context(|| format!("{PAGE} has no section Terms"))?;
@@ -73,10 +74,10 @@ fn parts(page: &str) -> Result<(&str, &str, &str)> {
     Ok((before, terms, after))
 }
 
-/// The phrases that a page refuses.
+/// Parses the banned phrases from the table of terms in `page`.
 ///
 /// # Errors
-/// When it has no table of terms.
+/// Fails if the page has no Terms section, or if the table bans nothing.
 pub fn phrases(page: &str) -> Result<Vec<Phrase>> {
     let (_, terms, _) = parts(page)?;
     let mut phrases = Vec::new();
@@ -85,7 +86,7 @@ pub fn phrases(page: &str) -> Result<Vec<Phrase>> {
             continue;
         };
         for text in &not.code {
-            // Words may have other endings: vouch, vouches, vouched.
+            // Also match inflected forms of each word (-s, -ed, -ing).
             let words = text.split(' ').map(regex::escape);
             let words: Vec<String> = words.map(|w| w + "(?:s|es|d|ed|ing)?").collect();
             phrases.push(Phrase {
@@ -99,7 +100,7 @@ pub fn phrases(page: &str) -> Result<Vec<Phrase>> {
     Ok(phrases)
 }
 
-/// What a text has of these phrases, in the order of its lines.
+/// Finds all occurrences of the banned `phrases` in `text`, sorted by line.
 pub fn find(phrases: &[Phrase], text: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     for phrase in phrases {
@@ -119,10 +120,10 @@ pub fn find(phrases: &[Phrase], text: &str) -> Vec<Finding> {
     found
 }
 
-/// The same in the strings of a source in Rust.
+/// Finds banned phrases in the user-visible strings of Rust source code.
 ///
 /// # Errors
-/// When it cannot be parsed.
+/// Fails if `source` cannot be parsed.
 pub fn find_in_source(phrases: &[Phrase], source: &str) -> Result<Vec<Finding>> {
     Ok(find_in_strings(phrases, &sources::texts(source)?))
 }
@@ -138,10 +139,10 @@ fn find_in_strings(phrases: &[Phrase], texts: &[sources::Text]) -> Vec<Finding> 
     found
 }
 
-/// Every refused phrase in the texts for users of a checkout, as `FILE:LINE: ..`.
+/// Finds all banned phrases in the user-facing texts of the repository at `root`, formatted as `FILE:LINE: message`.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// Fails if a file cannot be read or parsed.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let page =
         fs::read_to_string(root.join(PAGE)).with_context(|| format!("cannot read {PAGE}"))?;
@@ -173,7 +174,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// The texts in a directory and those below it, or the one file of this name, in order.
+/// Lists the text files under a directory recursively, in sorted order. If `path` is a file, returns only that file.
 fn files(place: &Path) -> Result<Vec<PathBuf>> {
     if !place.is_dir() {
         return Ok(vec![place.to_owned()]);
@@ -188,7 +189,7 @@ fn files(place: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// The directories of the crates: one or two levels below the root.
+/// Returns the crate directories one or two levels below `root`.
 fn crates(root: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in entries(root)?.into_iter().filter(|entry| entry.is_dir()) {

@@ -1,4 +1,4 @@
-//! Static binaries for people who build nothing, named after the machine that they are for, with their checksums.
+//! Writes the prebuilt static binaries for download, named by architecture, and their checksums.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use quorate_e2e::image::archive::{architecture, has_interpreter, hex};
 
-/// The file with the checksums, as `sha256sum --check` reads it.
+/// Name of the checksum file, which is in the format of `sha256sum --check`.
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Writes each binary to `directory` as `NAME-linux-ARCHITECTURE`, and returns the names.
@@ -38,7 +38,7 @@ pub(super) fn write(binaries: &[PathBuf], directory: &Path) -> Result<Vec<String
     Ok(names)
 }
 
-/// Writes the checksums of all visible files in `directory`, and returns the path of the list.
+/// Writes the checksums of all non-hidden files in `directory` to `SHA256SUMS`, and returns that file's path.
 pub(super) fn write_checksums(directory: &Path) -> Result<PathBuf> {
     let mut sums = std::collections::BTreeMap::new();
     for entry in fs::read_dir(directory)? {
@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    /// The beginning of a program without program headers, for this machine number.
+    /// A minimal 64-bit ELF header with the given `e_machine` and no program headers.
     fn program(machine: u8) -> Vec<u8> {
         let mut file = b"\x7fELF\x02".to_vec();
         file.resize(18, 0);

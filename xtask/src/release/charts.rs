@@ -1,4 +1,5 @@
-//! The charts as OCI artifacts that name the images of the release by digest, and the plain install manifest.
+//! Publishes the Helm charts as OCI artifacts that pin the release's images by digest, and renders the plain
+//! `install.yaml`.
 
 use std::fs;
 use std::path::Path;
@@ -62,8 +63,8 @@ pub(super) fn publish(
     Ok(pushed)
 }
 
-/// Names the images in annotations of the chart, and returns the chart's version. Default values would not do:
-/// `helm upgrade --reuse-values` would keep the old digests, and a digest would override the user's `tag`.
+/// Records the image references in the chart's annotations, and returns the chart's version. Default values would not
+/// work: `helm upgrade --reuse-values` would keep the old digests, and a digest would override the user's `tag`.
 fn pin_images(chart: &Path, operator: &str, server: &str) -> Result<String> {
     let file = chart.join("Chart.yaml");
     let mut metadata: serde_json::Map<String, Value> =

@@ -11,15 +11,16 @@ use quorate_e2e::shell;
 
 use crate::sbom::RELEASED;
 
-/// Names another Cargo profile than `dist`, to try a release without waiting for link-time optimization.
+/// Environment variable that overrides the `dist` Cargo profile, to test a release without waiting for link-time
+/// optimization.
 const PROFILE: &str = "QUORATE_RELEASE_PROFILE";
 
-/// A processor architecture of Linux.
+/// A CPU architecture for which Linux binaries are released.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Architecture {
-    /// The name in registries and in Debian.
+    /// The architecture's name in OCI registries and Debian, such as `amd64`.
     pub(super) name: &'static str,
-    /// The name in Rust and GCC.
+    /// The architecture's name in Rust and GCC target triples, such as `x86_64`.
     processor: &'static str,
 }
 
@@ -34,7 +35,7 @@ pub(super) const ARCHITECTURES: [Architecture; 2] = [
     },
 ];
 
-/// The binaries of one architecture.
+/// The directory with the compiled binaries of one architecture.
 #[derive(Debug)]
 pub(super) struct Binaries {
     pub(super) architecture: Architecture,

@@ -1,4 +1,4 @@
-//! The server's Debian package, from the files in `deploy/debian`.
+//! Builds the server's Debian package from the files in `deploy/debian`.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use quorate_e2e::shell;
 use super::compile::Binaries;
 use super::{SERVER, VERSION};
 
-/// The files of `deploy/debian`: name, directory in the package, and mode.
+/// The files to install from `deploy/debian`: file name, directory in the package, and mode.
 const FILES: [(&str, &str, &str); 7] = [
     ("control", "DEBIAN", "644"),
     ("conffiles", "DEBIAN", "644"),

@@ -1,4 +1,4 @@
-//! Writes images and pushes them with crane.
+//! Builds container images and pushes them with crane.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,16 +23,17 @@ pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path
     image::write(&image, out).map(drop)
 }
 
-/// A registry to push to.
+/// An OCI registry to push images and charts to.
 #[derive(Debug)]
 pub(super) struct Registry {
-    /// Host and path, without a trailing slash.
+    /// Registry host and repository path prefix, without a trailing slash.
     pub(super) prefix: String,
     pub(super) plain_http: bool,
     crane: PathBuf,
 }
 
-/// Checks the form of `HOST[:PORT][/PATH]`. Without a host, the tools would push to Docker Hub.
+/// Validates a registry prefix of the form `HOST[:PORT][/PATH]`. The host is required, because the tools would
+/// otherwise push to Docker Hub.
 fn prefix(text: &str) -> Result<&str> {
     let text = text.trim_end_matches('/');
     let (host, path) = text.split_once('/').unwrap_or((text, ""));
@@ -74,7 +75,8 @@ impl Registry {
         Ok(pushed.trim().to_owned())
     }
 
-    /// Pushes the image of a binary for each architecture and their index, and returns the index's reference by digest.
+    /// Pushes a binary's image for each architecture and a multi-architecture index. Returns the index's reference by
+    /// digest.
     pub(super) fn push_index(&self, name: &str, built: &[Binaries]) -> Result<String> {
         let each = built.iter().map(|binaries| (binaries, binaries));
         self.push_each(name, each, |binaries, reference, out| {
@@ -82,7 +84,7 @@ impl Registry {
         })
     }
 
-    /// The same for the drop-in images.
+    /// Pushes each drop-in image for all architectures, and returns the references of their indexes by digest.
     pub(super) fn push_drop_ins(&self, built: &[Binaries]) -> Result<Vec<String>> {
         let bases = built
             .iter()

@@ -1,4 +1,4 @@
-//! The plugin's archives, and the manifest with which krew installs them.
+//! Writes the kubectl plugin's archives and its krew manifest.
 
 use std::fs;
 use std::path::Path;
@@ -13,8 +13,8 @@ use serde_json::json;
 use super::compile::Binaries;
 use super::{PLUGIN, VERSION};
 
-/// Writes an archive for each architecture, and `quorate.yaml`. Without `base_url`, the manifest has bare file names,
-/// which is enough for `kubectl krew install --archive`.
+/// Writes a plugin archive for each architecture, and the krew manifest `quorate.yaml`. Without `base_url`, the
+/// manifest has bare file names, which is enough for `kubectl krew install --archive`.
 pub(super) fn write(built: &[Binaries], base_url: Option<&str>, out: &Path) -> Result<()> {
     let base = base_url.map_or_else(String::new, |url| format!("{}/", url.trim_end_matches('/')));
     let mut platforms = Vec::new();

@@ -1,4 +1,4 @@
-//! Signatures by cosign: with a key, or keyless through Sigstore.
+//! Signs release artifacts with cosign, using either a key or Sigstore's keyless flow.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_e2e::shell;
 use quorate_e2e::tools::conda;
 
-/// cosign, and how it signs.
+/// The cosign binary and its signing options.
 #[derive(Debug)]
 pub(super) struct Signer {
     cosign: PathBuf,
@@ -16,7 +16,7 @@ pub(super) struct Signer {
 }
 
 impl Signer {
-    /// Checks that the key can be read.
+    /// Creates a signer, and checks that cosign can read `key` if one is given.
     pub(super) fn new(key: Option<&str>, plain_http: bool) -> Result<Self> {
         let cosign = conda::COSIGN.program()?;
         if let Some(key) = key {
@@ -31,7 +31,7 @@ impl Signer {
         })
     }
 
-    /// Signs an artifact in a registry, and every image of an index.
+    /// Signs an artifact in a registry. For an image index, also signs every image in it.
     pub(super) fn sign(&self, reference: &str) -> Result<()> {
         run(self.in_registry("sign").args(["--recursive", reference]))
     }
@@ -63,7 +63,7 @@ impl Signer {
 
     fn command(&self, verb: &str) -> Command {
         let mut command = Command::new(&self.cosign);
-        // The defaults of cosign 2, so that cosign 3 writes the same formats.
+        // Use the defaults of cosign 2, so that cosign 3 writes the same formats.
         command.args([
             verb,
             "--yes",
@@ -77,7 +77,7 @@ impl Signer {
     }
 }
 
-/// Runs cosign on the terminal, where keyless signing asks for a login.
+/// Runs cosign attached to the terminal, because keyless signing prompts for a login.
 fn run(command: &mut Command) -> Result<()> {
     let status = command
         .stdout(std::io::stderr())
