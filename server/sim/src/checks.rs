@@ -1,6 +1,6 @@
-//! All invariants together, and the few facts that they share.
+//! Owns the state of all invariant checkers and forwards each observed event to the checkers that need it.
 //!
-//! The world calls these in the order of what happens; the first violation ends the run.
+//! The simulation calls these hooks in event order. The first violation ends the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,63 +29,63 @@ use crate::invariants::transfer::Transfers;
 use crate::invariants::{CheckResult, cleanups, empty_disk};
 use crate::oracle::Oracle;
 
-/// What happened in a run, so that one sees that it did something.
+/// Statistics of a run, which show how much of the system the run exercised.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counts {
-    /// Events handled.
+    /// Number of simulation events processed.
     pub steps: u64,
-    /// Leaders that began to broadcast.
+    /// Number of times that a leader reached the broadcast phase.
     pub elections: u64,
-    /// Processes killed and machines without power.
+    /// Number of server crashes, by process kill or power loss.
     pub crashes: u64,
-    /// Faults of any kind.
+    /// Number of injected faults of any kind.
     pub faults: u64,
-    /// Writes that succeeded.
+    /// Number of writes acknowledged to clients as successful.
     pub writes: u64,
-    /// Reads that were compared with the history.
+    /// Number of read replies checked against the committed history.
     pub reads: u64,
-    /// Watch events delivered.
+    /// Number of watch events delivered to clients.
     pub events: u64,
-    /// Sessions begun.
+    /// Number of sessions created.
     pub sessions: u64,
-    /// Sessions that timed out.
+    /// Number of sessions expired by a leader.
     pub expired: u64,
-    /// Sessions that moved to another connection.
+    /// Number of times that a client resumed its session on a new connection.
     pub resumed: u64,
-    /// Local sessions that timed out.
+    /// Number of local sessions that expired.
     pub expired_locally: u64,
-    /// Sessions that their first ephemeral made known to all.
+    /// Number of local sessions upgraded to global ones in order to create an ephemeral node.
     pub upgraded: u64,
-    /// Requests answered without a quorum.
+    /// Number of requests answered by a server in read-only mode.
     pub read_only: u64,
-    /// Learners synchronized by DIFF, TRUNC, SNAP, and DIFF from the log on disk.
+    /// Number of learner synchronizations by type: DIFF, TRUNC, SNAP, and DIFF from the on-disk log.
     pub syncs: [u64; 4],
-    /// Times that the leadership was transferred.
+    /// Number of leadership transfers.
     pub transfers: u64,
-    /// Connections that went on under another leader.
+    /// Number of client connections that were suspended during a leader change and then resumed.
     pub went_on: u64,
-    /// Requests that were asked again then.
+    /// Number of in-flight requests that were resubmitted after a leader change.
     pub asked_again: u64,
-    /// Requests that were held until then.
+    /// Number of requests that were queued during a leader change and released afterwards.
     pub held: u64,
-    /// Connections that did not last until then.
+    /// Number of suspended client connections that were closed instead of resumed.
     pub holds_ended: u64,
-    /// Committed transactions.
+    /// Number of committed transactions.
     pub committed: u64,
-    /// Reconfigurations among them.
+    /// Number of committed reconfigurations.
     pub reconfigs: u64,
-    /// Drills.
+    /// Number of drills (single faults injected into a healthy ensemble).
     pub drills: u64,
-    /// Votes of a migration that moved, or went back.
+    /// Number of times that a migration moved a vote to a new machine or rolled the move back.
     pub votes_moved: u64,
-    /// Ensembles that were restored from a backup.
+    /// Number of times that the whole ensemble was restored from a backup.
     pub restores: u64,
-    /// Mistakes of operators.
+    /// Number of simulated administrator mistakes, such as cloning a server.
     pub mistakes: u64,
 }
 
 impl Counts {
-    /// Adds those of another run.
+    /// Adds the counts of another run to these counts.
     pub fn add(&mut self, other: &Self) {
         let pairs = [
             (&mut self.steps, other.steps),
@@ -122,7 +122,7 @@ impl Counts {
     }
 }
 
-/// The config that a reconfiguration carries.
+/// Returns the new membership if `txn` is a reconfiguration.
 fn config_of(txn: &Txn) -> Option<Membership> {
     let TxnBody::SetData {
         reconfig: true,
@@ -135,7 +135,7 @@ fn config_of(txn: &Txn) -> Option<Membership> {
     Membership::parse(std::str::from_utf8(data).ok()?).ok()
 }
 
-/// The invariants.
+/// The state of all invariant checkers of a run.
 #[derive(Debug)]
 pub(crate) struct Checks {
     pub history: History,
@@ -154,15 +154,15 @@ pub(crate) struct Checks {
     pub local: LocalSessions,
     pub restored: Restored,
     pub locks: Locks,
-    /// Servers that start with a restored backup or an old copy of their disk, until they are in sync.
+    /// Servers whose disk was replaced by a restored backup or a stale copy, and that are not yet back in sync.
     pub replaced_disks: BTreeSet<u8>,
     pub counts: Counts,
-    /// The epoch in which a server serves; 0 while it does not.
+    /// The epoch of each server that is serving clients. Servers that are not serving have no entry.
     pub serving: BTreeMap<u8, Epoch>,
-    /// Leaves out the inner promises of the protocol, to see whether what follows from a broken one
-    /// is found as well.
+    /// Skips the checks of protocol-internal guarantees, to test that the other invariants catch the consequences of a
+    /// violation.
     effects_only: bool,
-    /// Sessions whose end was proposed.
+    /// Sessions for which a `closeSession` transaction has been proposed.
     ending: BTreeSet<SessionId>,
 }
 
@@ -193,7 +193,7 @@ impl Checks {
         }
     }
 
-    /// A proposal goes into a server's log.
+    /// Checks a proposal that server `sid` appends to its log.
     pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> CheckResult {
         self.history.appended(sid, zxid, raw)?;
         if !self.effects_only {
@@ -208,12 +208,13 @@ impl Checks {
         self.local.logged(txn)
     }
 
-    /// Whether somebody proposed the end of a session.
+    /// Whether a `closeSession` transaction has been proposed for `session`.
     pub(crate) fn is_ending(&self, session: SessionId) -> bool {
         self.ending.contains(&session)
     }
 
-    /// Some server shows the state at `zxid`.
+    /// Marks the history up to `zxid` as committed, because a server exposes that state, and checks the newly committed
+    /// transactions.
     pub(crate) fn committed(&mut self, zxid: Zxid) -> CheckResult {
         let before = self.history.last_committed();
         if !self.history.commit(zxid, &mut self.oracle)? {
@@ -251,8 +252,8 @@ impl Checks {
         Ok(())
     }
 
-    /// A server applied a transaction and has this digest. A learner that is being synchronized
-    /// applies what its leader begins with, which is not committed before a quorum has it.
+    /// Checks a transaction that server `sid` applied, and the resulting tree digest. Applying implies a commit only if
+    /// the server is serving: a synchronizing learner also applies the leader's uncommitted initial history.
     pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
         if self.serving.contains_key(&sid) {
             self.committed(zxid)?;
@@ -261,7 +262,7 @@ impl Checks {
         self.history.digest_is(sid, zxid, digest)
     }
 
-    /// A leader begins to broadcast.
+    /// Checks a leader that enters the broadcast phase in `epoch`.
     pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
         self.counts.elections += 1;
         self.restored.activates(epoch)?;
@@ -275,7 +276,7 @@ impl Checks {
         Ok(())
     }
 
-    /// A leader transfers the leadership.
+    /// Checks a leadership transfer from server `sid` to server `to`.
     pub(crate) fn passes_on(&mut self, sid: u8, to: u8, epoch: Epoch) -> CheckResult {
         self.counts.transfers += 1;
         if self.effects_only {
@@ -285,7 +286,8 @@ impl Checks {
         self.transfers.passed_on(sid, to, epoch, history, disks)
     }
 
-    /// Another machine is the voter `id`. A quorum must still hold all that is committed.
+    /// Checks that a quorum still stores every committed transaction after a migration assigned the vote of `id` to a
+    /// machine.
     pub(crate) fn vote_moved(&mut self, id: u8) -> CheckResult {
         self.counts.votes_moved += 1;
         self.durability.found_again(id);
@@ -297,15 +299,15 @@ impl Checks {
             .committed(last, &self.history, &self.configs)
     }
 
-    /// The ensemble is lost, while its clients have `sessions`. The history of the next one is the old one up to
-    /// `through`, and then `txns`.
+    /// Resets the checkers after a restore from backup. The new history is the old one up to `through`, followed by
+    /// `txns`. `sessions` are the sessions that clients still hold from the lost ensemble.
     pub(crate) fn restored(
         &mut self,
         through: Zxid,
         txns: &[Txn],
         sessions: Vec<SessionId>,
     ) -> CheckResult {
-        // No disk has the transactions yet, and no server has the id 0.
+        // Append the restore's transactions under a dummy server id, since no real server's log has them yet.
         const RESTORER: u8 = 0;
         let lost = std::mem::replace(self, Self::new(0, true));
         self.restored = lost.restored;
@@ -329,12 +331,13 @@ impl Checks {
         Ok(())
     }
 
-    /// Whether the rules for empty and damaged disks apply to a server.
+    /// Whether the empty-disk invariant applies to server `sid`. A server cannot detect that its disk was replaced by
+    /// one with other data.
     fn knows_its_loss(&self, sid: u8) -> bool {
         !self.effects_only && !self.replaced_disks.contains(&sid)
     }
 
-    /// A server votes, or answers who does.
+    /// Checks an election notification that server `sid` sends.
     pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> CheckResult {
         if !self.knows_its_loss(sid) {
             return Ok(());
@@ -342,7 +345,7 @@ impl Checks {
         empty_disk::votes(sid, notification, self.durability.lost())
     }
 
-    /// A server begins to lead.
+    /// Checks that server `sid` is allowed to start leading.
     pub(crate) fn leads(&self, sid: u8) -> CheckResult {
         if !self.knows_its_loss(sid) {
             return Ok(());
@@ -350,7 +353,7 @@ impl Checks {
         empty_disk::leads(sid, self.durability.lost())
     }
 
-    /// A learner says something to its leader.
+    /// Checks a quorum packet that server `sid` sends.
     pub(crate) fn says(&self, sid: u8, packet: &Packet) -> CheckResult {
         if !self.knows_its_loss(sid) {
             return Ok(());
@@ -358,30 +361,30 @@ impl Checks {
         empty_disk::says(sid, packet, self.durability.lost())
     }
 
-    /// A leader ends a session for its silence.
+    /// Checks that leader `sid` does not expire `session` before its timeout.
     pub(crate) fn expires(&mut self, sid: u8, session: SessionId, now_ms: u64) -> CheckResult {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
         match timeout {
             Some(timeout_ms) => self.expiry.expires(sid, session, timeout_ms, now_ms),
-            // Closed in the meantime.
+            // The session has already been closed.
             None => Ok(()),
         }
     }
 
-    /// Sessions begin as local ones, or do not.
+    /// Sets whether new sessions start as local sessions.
     pub(crate) fn sessions_begin_locally(&mut self, enabled: bool) {
         self.local.enabled = enabled;
         self.once.local_sessions = enabled;
     }
 
-    /// Clients number their requests anew with each connection.
+    /// Sets whether clients restart their xids at 1 on each new connection.
     pub(crate) fn clients_number_anew(&mut self, enabled: bool) {
         self.once.numbers_anew = enabled;
     }
 
-    /// A server ends a local session for its silence.
+    /// Checks that server `sid` does not expire a local session before its timeout.
     pub(crate) fn expires_locally(
         &mut self,
         sid: u8,
@@ -393,7 +396,7 @@ impl Checks {
         self.local.expires(sid, session, heard, now_ms)
     }
 
-    /// Whether a session that a client believes to have may be gone.
+    /// Whether a server may legitimately report `session` as expired.
     pub(crate) fn may_be_gone(&self, session: SessionId) -> bool {
         self.once.ended(session).is_some()
             || self.is_ending(session)
@@ -401,7 +404,7 @@ impl Checks {
             || self.local.may_be_local(session)
     }
 
-    /// Whether a server serves in the newest epoch.
+    /// Whether server `sid` is serving in the newest established epoch.
     pub(crate) fn is_current(&self, sid: u8) -> bool {
         let epoch = self.serving.get(&sid).copied();
         epoch.is_some() && epoch == self.leadership.newest()

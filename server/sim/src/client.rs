@@ -1,9 +1,9 @@
-//! A client as a library would be: one session at a time, many connections one after the other.
+//! A simulated client that behaves like a ZooKeeper client library.
 //!
-//! It keeps its session over reconnects, gives a connection up after two thirds of the time-out
-//! without a byte, pings after a third, asks for its watches again, and knows of each operation
-//! whether it was acknowledged, failed, or is unknown because the connection broke. What it gets is
-//! handed to the invariants; its own decisions come from the dice.
+//! The client has one session at a time and keeps it across reconnects. It pings after being idle for a third of the
+//! session timeout, drops a connection that is silent for two thirds, and re-registers its watches after a reconnect. A
+//! request that is in flight when the connection breaks has an unknown outcome. Every reply is passed to the invariant
+//! checkers.
 
 use std::collections::VecDeque;
 
@@ -27,23 +27,22 @@ use crate::queue::Us;
 use crate::workload::{Mode, Workload};
 use crate::world::Event;
 
-/// The xid of pings.
 const PING_XID: Xid = Xid(-2);
 
-/// The flags of a node that serves as a lock.
+/// The create flags of an ephemeral node. The mutual exclusion invariant treats such nodes as locks.
 const EPHEMERAL: i32 = 1;
 
-/// How long a client waits for the answer to its first frame, us.
+/// Timeout for the connect response. Also used as the read timeout of read-only connections.
 const CONNECT_PATIENCE_US: Us = 400_000;
 
-/// Requests without an answer that a client has at most.
+/// Maximum number of requests that a client has in flight.
 const PIPELINE_MAX: usize = 4;
 
 #[derive(Debug)]
 struct Pending {
     xid: Xid,
     request: Request,
-    /// The newest write that was acknowledged to anybody when this was sent.
+    /// The highest zxid of any write that had been acknowledged to any client when this request was sent.
     floor: Zxid,
 }
 
@@ -62,30 +61,31 @@ struct Session {
 struct Connection {
     stream: StreamId,
     server: u8,
-    /// Whether the session is settled on it.
+    /// Whether the server has accepted the session on this connection.
     settled: bool,
-    /// Whether the session may have been local to another server when the connection began.
+    /// Whether the session may still have been a local session when this connection was opened.
     was_local: bool,
-    /// The number of the first request on it.
+    /// The xid of the session's first request on this connection.
     first_xid: Xid,
-    /// Requests of the session before it that its numbers do not count: a client may number anew.
+    /// Subtracted from the session's request counter to get the xid. Nonzero if the client restarts its xids on each
+    /// connection.
     uncounted: i32,
     pending: VecDeque<Pending>,
     last_heard: Us,
     last_sent: Us,
-    /// The server has no quorum; number and time-out of the session that lasts as long as this.
+    /// Set if the server accepted this connection in read-only mode.
     visit: Option<Visit>,
 }
 
-/// A stay at a server without a quorum, with a session that ends with its connection, or with the one that the client
-/// has. Its requests are of no interest to the history.
+/// State of a connection to a server in read-only mode. It uses either the client's existing session or a temporary one
+/// that ends with the connection. Its replies are not checked against the history.
 #[derive(Debug)]
 struct Visit {
     next_xid: i32,
     timeout_us: Us,
 }
 
-/// One client.
+/// A simulated ZooKeeper client.
 #[derive(Debug)]
 pub(crate) struct Client {
     pub id: u8,
@@ -93,9 +93,9 @@ pub(crate) struct Client {
     session: Option<Session>,
     connection: Option<Connection>,
     pub workload: Workload,
-    /// Number of the wake-up that counts; older ones are ignored.
+    /// Sequence number of the next valid `ClientWake` event. Events with another number are ignored.
     pub wake: u64,
-    /// Serves only this server, for the last look at it.
+    /// If set, the client connects only to this server. Used for the final read-back and for migration barriers.
     pinned: Option<u8>,
     has_written: bool,
 }
@@ -118,25 +118,25 @@ impl Client {
         Host::Client(self.id)
     }
 
-    /// The session that it believes to have.
+    /// Returns the client's current session, which may already have expired on the servers.
     pub(crate) fn session(&self) -> Option<SessionId> {
         self.session.as_ref().map(|session| session.id)
     }
 
-    /// The server on which its session is settled.
+    /// Returns the server to which the client has an established connection.
     pub(crate) fn server(&self) -> Option<u8> {
         let connection = self.connection.as_ref().filter(|c| c.settled);
         connection.map(|c| c.server)
     }
 
-    /// Whether it waits for nothing but pings.
+    /// Whether the workload is finished and the client is connected with nothing but pings in flight.
     pub(crate) fn idle(&self) -> bool {
         let only_pings = |c: &Connection| c.pending.iter().all(|p| p.xid == PING_XID);
         let quiet = |c: &Connection| c.settled && c.visit.is_none() && only_pings(c);
         self.workload.is_done() && self.connection.as_ref().is_some_and(quiet)
     }
 
-    /// Whether one of its writes has succeeded.
+    /// Whether at least one write of this client has succeeded.
     pub(crate) fn has_written(&self) -> bool {
         self.has_written
     }
@@ -145,7 +145,7 @@ impl Client {
         self.connection.as_ref().is_some_and(|c| c.visit.is_some())
     }
 
-    /// What it is doing, for a report.
+    /// Describes the client's state for a violation report.
     pub(crate) fn picture(&self) -> String {
         let connection = self.connection.as_ref().map(|c| {
             let waiting: Vec<&Request> = c.pending.iter().map(|p| &p.request).collect();
@@ -154,7 +154,7 @@ impl Client {
         format!("client {} {:?} {connection:?}", self.id, self.session())
     }
 
-    /// Its turn: connect, give up, ping, or ask something.
+    /// Runs one client step (time out, connect, ping or send a request) and schedules the next one.
     pub(crate) fn wakes(&mut self, cx: &mut Context) {
         let now = cx.q.now();
         self.give_up_if_silent(cx, now);
@@ -194,7 +194,7 @@ impl Client {
         }
     }
 
-    /// Closes the connection; what was without an answer stays unknown.
+    /// Closes the connection. The outcome of in-flight requests remains unknown.
     pub(crate) fn disconnect(&mut self, cx: &mut Context) {
         cx.checks.locks.disconnected(self.id);
         if let Some(connection) = self.connection.take() {
@@ -250,8 +250,8 @@ impl Client {
         });
     }
 
-    /// Asks a server without a quorum, and leaves it when there is nothing to ask, or by chance, to
-    /// look for a better one.
+    /// Sends a request or ping to a read-only server. Occasionally disconnects instead, to search for a read-write
+    /// server.
     fn ask_read_only(&mut self, cx: &mut Context, now: Us) {
         let Some(connection) = &mut self.connection else {
             return;
@@ -301,7 +301,8 @@ impl Client {
         }
     }
 
-    /// A frame came; `current` tells whether its sender serves in the newest epoch.
+    /// Handles a frame from the server. `raw` starts with a simulator-only header: one byte for whether the sender
+    /// serves in the newest epoch, and eight for the send time.
     pub(crate) fn hears(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> CheckResult {
         let Some(connection) = self.connection.as_mut().filter(|c| c.stream == stream) else {
             return Ok(());
@@ -334,7 +335,8 @@ impl Client {
         cx.checks.locks.heard(self.id, heard, !was_settled)
     }
 
-    /// An answer of a server without a quorum: whatever it reads, it must write nothing.
+    /// Checks a reply from a server in read-only mode. The data read is not checked, but writes and syncs must be
+    /// rejected.
     fn replied_read_only(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
@@ -350,7 +352,7 @@ impl Client {
         cx.checks.counts.read_only += 1;
         let closes = pending.request == Request::CloseSession;
         let sync = matches!(pending.request, Request::Sync { .. });
-        // The end of a session that only this server knows is no write.
+        // Closing a temporary read-only session needs no transaction, so it does not count as a write.
         let is_known_here_alone = self.session.is_none();
         let writes = sync || (is_write(&pending.request) && !(closes && is_known_here_alone));
         check_read_only(writes, header.err)?;
@@ -379,9 +381,9 @@ impl Client {
             return Ok(());
         }
         if response.timeout_ms <= 0 {
-            // The library tells its user that the session is gone, and the next one begins.
+            // The session has expired. Discard it, so that the next connection creates a new one.
             if let Some(session) = self.session.take() {
-                // A server without a quorum may not have heard of the session.
+                // A read-only server may lag behind and not know the session yet.
                 let behind = cx.params.read_only && !current;
                 let ended = behind || connection.was_local || cx.checks.may_be_gone(session.id);
                 ensure(ended, "session expiry", || {
@@ -411,7 +413,7 @@ impl Client {
             if let Some(request) = session.watches.reconnect(session.order.last_seen()) {
                 send(cx, connection, SET_WATCHES_XID, request);
             }
-            // The closeSession that was without an answer is asked again.
+            // Allow requests again, since an unanswered `closeSession` did not end the session.
             session.closing = false;
             self.workload.looks = if cx.faults {
                 cx.params.looks_after_reconnect
@@ -448,7 +450,7 @@ impl Client {
                 .watches
                 .event(self.id, event.kind, &event.path, zxid, oracle);
         }
-        // A ping may be answered while requests are held back.
+        // A ping reply may overtake the replies to earlier requests that the server has suspended.
         let at = if header.xid == PING_XID {
             connection.pending.iter().position(|p| p.xid == PING_XID)
         } else {
@@ -543,7 +545,7 @@ impl Client {
         Ok(())
     }
 
-    /// The other side closed.
+    /// Handles the server closing `stream`.
     pub(crate) fn closed(&mut self, cx: &mut Context, stream: StreamId) {
         if self.connection.as_ref().is_some_and(|c| c.stream == stream) {
             self.disconnect(cx);
@@ -551,7 +553,7 @@ impl Client {
     }
 }
 
-/// Whether a request makes a local session known to all.
+/// Whether `request` creates an ephemeral node, which upgrades a local session to a global one.
 fn makes_ephemeral(request: &Request) -> bool {
     let in_multi =
         |op: &MultiOp| matches!(op, MultiOp::Create { create, .. } if create.flags & 1 != 0);

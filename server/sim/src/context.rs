@@ -1,4 +1,5 @@
-//! What everything in a world shares: time, chance, the network, the invariants, the trace.
+//! State shared by all simulated servers and clients: event queue, random number generators, network, invariant
+//! checkers and trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,42 +13,42 @@ use crate::seed::{Dice, Parameters};
 use crate::trace::Trace;
 use crate::world::Event;
 
-/// The parts of a world that are not a server or a client.
+/// The shared state of a simulation, which is passed to servers and clients when they handle an event.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub q: Queue<Event>,
     pub dice: Dice,
-    /// For what happens to disks.
+    /// A separate random number generator for disk loss and corruption.
     pub disk_dice: Dice,
     pub params: Parameters,
     pub net: Net,
     pub checks: Checks,
     pub trace: Trace,
-    /// Servers whose process is there, paused or not.
+    /// Servers whose process exists, including paused ones.
     pub up: BTreeSet<u8>,
-    /// Servers whose quorum port is open.
+    /// Servers whose quorum port is open because they are leading.
     pub ports: BTreeSet<u8>,
-    /// Followers that accept observers.
+    /// Followers that currently act as observer masters.
     pub masters: BTreeSet<u8>,
-    /// Servers that were informed that nothing depends on them.
+    /// Servers whose core has reported that they can stop without disrupting the quorum.
     pub may_leave: BTreeSet<u8>,
-    /// How much slower a disk is than usual.
+    /// Latency multiplier for each server whose disk is currently slow.
     pub slow_disks: BTreeMap<u8, u64>,
-    /// Until when a disk hangs.
+    /// For each server with a hung disk, the time at which the hang ends.
     pub hung_disks: BTreeMap<u8, Us>,
     pub port_loss: Option<PortLoss>,
-    /// Whether faults happen.
+    /// Whether the run is still in its fault injection phase.
     pub faults: bool,
-    /// The next acknowledgement of a write is followed by a loss of power everywhere.
+    /// If true, all machines lose power right after the next write is acknowledged.
     pub blackout_armed: bool,
-    /// A machine that runs with the id of another.
+    /// The machine that currently runs with another server's id, if any.
     pub clone: Option<Cloned>,
-    /// What this run has reached, if it is part of a search.
+    /// The coverage recorded so far; `None` unless this run is part of a coverage-guided search.
     pub coverage: Option<Coverage>,
 }
 
 impl Context {
-    /// The id in the `myid` of a machine.
+    /// Returns the server id (`myid`) that `machine` runs with. It differs from `machine` only for a clone.
     pub(crate) fn server_id(&self, machine: u8) -> u8 {
         let clone = self.clone.filter(|clone| clone.machine == machine);
         clone.map_or(machine, |clone| clone.id)
@@ -57,22 +58,22 @@ impl Context {
         self.q.now() / 1_000
     }
 
-    /// ms since the start by the clock of a server, which may be too quick or too slow.
+    /// Returns the milliseconds since the start of the run according to the drifting clock of server `sid`.
     pub(crate) fn clock_ms(&self, sid: u8) -> u64 {
         self.q.now() * self.clock_rate(sid) / 1_000_000
     }
 
-    /// When the clock of a server shows `ms`.
+    /// Converts a reading of the drifting clock of server `sid` to simulation time.
     pub(crate) fn when_clock_shows(&self, sid: u8, ms: u64) -> Us {
         (ms * 1_000_000).div_ceil(self.clock_rate(sid))
     }
 
-    /// ms of a server's clock that pass in a second.
+    /// Returns how many milliseconds the clock of server `sid` advances per simulated second.
     fn clock_rate(&self, sid: u8) -> u64 {
         self.params.clock_rates.get(&sid).copied().unwrap_or(1_000)
     }
 
-    /// The kernel of `server` takes a connection; its process hears of it.
+    /// Schedules the event that notifies `server` of an incoming connection.
     pub(crate) fn accept(&mut self, server: u8, stream: StreamId, from: Host) {
         let event = Event::Accepted {
             sid: server,
@@ -82,7 +83,7 @@ impl Context {
         self.q.after(0, event);
     }
 
-    /// How long a disk operation takes.
+    /// Draws the duration of a disk operation of server `sid`, including any slowdown or hang.
     pub(crate) fn disk_us(&mut self, sid: u8) -> Us {
         let (low, high) = self.params.disk_us;
         let factor = self.slow_disks.get(&sid).copied().unwrap_or(1);
@@ -93,7 +94,7 @@ impl Context {
         hangs + self.dice.between(low, high) * factor
     }
 
-    /// Whether what server `from` sends to server `to` on this port is lost.
+    /// Whether a one-way port fault currently drops traffic from server `from` to server `to` on `port`.
     pub(crate) fn loses(&self, port: Port, from: u8, to: u8) -> bool {
         self.port_loss
             .is_some_and(|loss| loss.drops(port, (from, to), self.q.now()))

@@ -1,20 +1,21 @@
-//! The cost model: a turn takes time in proportion to its work, and its server handles nothing else meanwhile.
+//! CPU cost model: a turn of the core takes time in proportion to its work, and blocks its server for that long.
 //!
-//! The work is read from the outputs, independently of the core's own estimates. They leave at the start of the turn.
+//! The work is derived from the turn's outputs, independently of the core's own cost estimates. The outputs are sent at
+//! the start of the turn.
 
 use zk_core::{DiskOp, Output, PeerEvent};
 
 use crate::queue::Us;
 
-/// Shorter turns take no time.
+/// Turns that cost less than this are treated as instantaneous.
 const NOTICED_MIN_US: Us = 500;
 
-/// The simulated processors are slow, so that requests of moderate size make long turns.
+/// CPU cost per byte logged or sent to a client. Deliberately high, so that requests of moderate size cause long turns.
 const NS_PER_BYTE: u64 = 100;
 
 const NS_PER_CHANGE: u64 = 100_000;
 
-/// How long a turn with these outputs takes; `None` if that is negligible.
+/// Returns the CPU time of a turn of the core that produced `outputs`, or `None` if it is negligible.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others cost little")]
 pub(crate) fn turn_us(outputs: &[Output]) -> Option<Us> {
     let each = outputs.iter().map(|output| match output {

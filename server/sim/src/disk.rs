@@ -1,7 +1,8 @@
-//! The storage thread of a server: takes what is queued, writes it, syncs once, reports.
+//! Simulates a server's storage thread: takes a batch of queued operations, writes it, syncs once and reports
+//! completion.
 //!
-//! A batch takes its time. A crash may come before it, after it, or, by the fuse of the disk, between
-//! any two calls to the file system within it.
+//! A batch takes simulated time. The server can crash before or after a batch or, at a crash point set on `SimFs`,
+//! between any two file system calls within it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,27 +18,27 @@ use crate::seed::Parameters;
 use crate::server::{Process, Server};
 use crate::world::Event;
 
-/// Log files grow by this: small, so that the end of the preallocated part is met often.
+/// Preallocation step for log files. Small, so that writes often cross the end of the preallocated region.
 const PREALLOC_BYTES: u64 = 8 * 1024;
 
-/// How a server goes down.
+/// The way in which a server crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Crash {
-    /// kill -9: the disk keeps what was written.
+    /// The process is killed (`kill -9`). Data that was written but not synced survives.
     Process,
-    /// The machine loses power: the disk keeps what was synced.
+    /// The machine loses power. Only synced data is guaranteed to survive.
     Power,
 }
 
-/// Operations on their way to the disk.
+/// Disk operations that the core has requested and that have not completed yet.
 #[derive(Debug, Default)]
 pub(crate) struct DiskQueue {
     waiting: VecDeque<(DiskSeq, DiskOp)>,
-    /// What the disk is doing: appends only, or one other operation.
+    /// The batch in progress: either any number of appends, or a single other operation.
     running: Vec<(DiskSeq, DiskOp)>,
     jobs: BTreeMap<u64, SnapshotJob<SimFs>>,
     next_job: u64,
-    /// The configs that were written last.
+    /// The membership configs written by the batch in progress. They become durable when it completes.
     configs: Option<Configs>,
 }
 
@@ -46,7 +47,7 @@ impl DiskQueue {
         self.waiting.push_back((seq, op));
     }
 
-    /// Where a cut of the history that is under way leads to.
+    /// Returns the zxid at which the history will end if a truncation or snapshot install is in progress.
     pub(crate) fn cut_under_way(&self) -> Option<Zxid> {
         match self.running.first() {
             Some((_, DiskOp::Truncate { to })) => Some(*to),
@@ -59,7 +60,7 @@ impl DiskQueue {
         self.waiting.is_empty() && self.running.is_empty()
     }
 
-    /// Takes the next batch.
+    /// Moves the next batch from `waiting` to `running`.
     fn take(&mut self) {
         while let Some((seq, op)) = self.waiting.pop_front() {
             let append = matches!(op, DiskOp::Append { .. });
@@ -75,19 +76,19 @@ impl DiskQueue {
     }
 }
 
-/// Opens the data directory of a server.
+/// Opens a server's data directory on the simulated file system.
 pub(crate) fn open_storage(fs: SimFs, params: &Parameters) -> Result<Storage<SimFs>, String> {
     let config = StorageConfig {
         db_autocreate: !params.disk_faults,
         prealloc_bytes: PREALLOC_BYTES,
-        // Trees here are small, and the log is to be read.
+        // Simulated snapshots are tiny, so a high size factor is needed to exercise DIFFs from the on-disk log.
         diff_factor: params.log_diffs.then_some(1.0),
         ..StorageConfig::new("/data")
     };
     Storage::open(fs, config).map_err(|e| e.to_string())
 }
 
-/// Reads it.
+/// Recovers the database and epochs from the data directory.
 pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
     let mut builder = RecoveryBuilder::new();
     let found = storage.recover(&mut builder)?;
@@ -99,7 +100,7 @@ pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageE
     Ok(finish(builder, &found, history_state))
 }
 
-/// Goes on without what is there, which is damaged.
+/// Recovers with an empty database, ignoring the damaged files in the data directory.
 pub(crate) fn recover_without(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
     let found = storage.go_on_without()?;
     Ok(finish(
@@ -117,7 +118,7 @@ fn finish(builder: RecoveryBuilder, found: &Recovered, history_state: HistorySta
 }
 
 impl Process {
-    /// Gives an idle disk its next batch.
+    /// Starts the next batch of disk operations if the disk is idle.
     pub(crate) fn kick_disk(&mut self, cx: &mut Context, sid: u8, incarnation: u64) -> CheckResult {
         if !self.disk.running.is_empty() {
             return Ok(());
@@ -130,7 +131,7 @@ impl Process {
         Ok(())
     }
 
-    /// Tells whether everything could be done: only a cut can be impossible.
+    /// Executes and flushes a batch. Returns false if it contains a truncation that is impossible.
     fn carry_out_batch(&mut self, batch: &[(DiskSeq, DiskOp)]) -> Result<bool, StorageError> {
         let mut possible = true;
         for (_, op) in batch {
@@ -154,7 +155,7 @@ impl Process {
                 DiskOp::Initialize => self.storage.initialize()?,
                 DiskOp::Distrust => self.storage.distrust()?,
                 DiskOp::ReadLog { .. } => {}
-                // Files of their own, each replaced at once.
+                // Config files are replaced atomically, so the simulator keeps them outside `SimFs`.
                 DiskOp::Config(configs) => self.disk.configs = Some((**configs).clone()),
                 DiskOp::Truncate { to } => {
                     let outcome = self.storage.truncate_log(*to)?;
@@ -167,14 +168,14 @@ impl Process {
     }
 }
 
-/// A fuse for an operation, sometimes.
+/// Occasionally sets a crash point within the next `calls_max` file system calls.
 fn arm(cx: &mut Context, fs: &SimFs, calls_max: u64) {
     if cx.faults && !cx.params.drills && cx.dice.per_mille(4) {
         fs.arm(cx.dice.between(0, calls_max));
     }
 }
 
-/// Whether an operation failed because the fuse blew: then the machine is gone.
+/// Clears the crash point, and returns the kind of crash if it was hit. Any other storage error is a violation.
 fn blown<T>(
     cx: &mut Context,
     sid: u8,
@@ -195,7 +196,7 @@ fn blown<T>(
 }
 
 impl Server {
-    /// The disk is done with its batch, or the machine went down in the middle of it.
+    /// Executes the disk batch that is due. Returns the kind of crash if the server crashed partway through.
     pub(crate) fn disk_end(&mut self, cx: &mut Context) -> Result<Option<Crash>, Violation> {
         let sid = self.sid;
         let fs = self.fs.clone();
@@ -227,7 +228,7 @@ impl Server {
         Ok(None)
     }
 
-    /// Tells the invariants and the core.
+    /// Reports a completed disk batch, whose last operation is `op`, to the invariant checkers and the core.
     fn batch_done(&mut self, cx: &mut Context, seq: DiskSeq, op: &DiskOp) -> CheckResult {
         let (sid, incarnation) = (self.sid, self.incarnation);
         cx.trace.note(
@@ -311,7 +312,8 @@ impl Server {
         self.run(cx, |peer, now, out| {
             peer.handle(now, Input::Truncated { seq, recovery }, out);
         })?;
-        // What is logged behind the tree is applied when a leader is established.
+        // The tree may lag the log after a truncation. The remaining transactions are applied once a leader is
+        // established.
         if let Some(process) = &self.process {
             let applied = process.peer.status().zxid_applied;
             cx.checks.total_order.starts_at(self.sid, applied);
@@ -319,7 +321,7 @@ impl Server {
         Ok(())
     }
 
-    /// The snapshot beside the log is written now.
+    /// Writes a background snapshot. Returns the kind of crash if the server crashed partway through.
     pub(crate) fn snapshot_job(
         &mut self,
         cx: &mut Context,

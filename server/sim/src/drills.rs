@@ -1,7 +1,8 @@
-//! Drills: an ensemble that is well, and one thing that happens to it at a time: a machine is lost, processes
-//! stand still, servers are restarted in turn as people do it. Mostly nobody writes meanwhile.
+//! Drills: single faults or planned operations applied to a healthy ensemble, one at a time.
 //!
-//! What each may cost is said to the invariant `failover` before.
+//! A drill crashes or isolates the leader, pauses processes, or performs a rolling restart. Clients are idle during
+//! most drills. Each drill first gives the `failover` invariant the maximum time that the ensemble may be without a
+//! leader.
 
 use zk_core::{ElectionCause, Input};
 use zk_wire::election::ServerState;
@@ -14,31 +15,31 @@ use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
-/// Between two looks at what is waited for.
+/// Polling interval while a drill waits for a condition.
 const LOOK_US: Us = 10_000;
 
-/// A loss: until it is noticed, the last heartbeats of the others, and an election.
+/// Maximum time without a leader after the leader fails. Covers failure detection on all servers and an election.
 const LOSS_MAX_US: Us = 2_500_000;
 
-/// A planned restart, beyond what the network takes.
+/// Maximum time without a leader during a planned restart, excluding network delay.
 const PLANNED_MAX_US: Us = 200_000;
 
-/// Messages in a row from the word to transfer the leadership to the first client of the next leader.
+/// Number of sequential message delays from a leadership transfer request until the new leader serves its first client.
 const MESSAGES: Us = 12;
 
-/// How long a leader may try to transfer the leadership, ms.
+/// Timeout of the leadership transfer that precedes a planned restart of the leader.
 const PATIENCE_MS: u64 = 2_000;
 
-/// What is done next.
+/// A scheduled step of a drill.
 #[derive(Debug, Clone)]
 pub(crate) enum Step {
-    /// Another drill, once all is well.
+    /// Starts the next drill as soon as all servers are serving.
     Next,
-    /// The first of these is restarted, then the others.
+    /// Restarts the listed servers one after another.
     Restart(Vec<u8>),
-    /// The first of these goes as soon as nothing depends on it.
+    /// Stops the first listed server (the former leader) once it may leave safely, then restarts the others.
     Leave(Vec<u8>),
-    /// Servers stand still for moments until then.
+    /// Pauses random servers briefly, again and again, until the given time.
     Busy { until: Us },
 }
 
@@ -47,7 +48,7 @@ impl World {
         self.cx.q.after(us, Event::Drill(step));
     }
 
-    /// The role of a server, and whether it serves.
+    /// Returns the state of server `sid` and whether it is serving, or `None` if it is down.
     fn role(&self, sid: u8) -> Option<(ServerState, bool)> {
         let process = self.servers.get(&sid)?.process.as_ref()?;
         let status = process.peer.status();
@@ -105,7 +106,7 @@ impl World {
                 self.next_step(away, Step::Next);
             }
             10 => {
-                // It is back before anybody misses it, and may lack what was on its way to the disk.
+                // The leader reboots before the failure detector fires, and may have lost unsynced writes.
                 failover.expect(Expected::Within(LOSS_MAX_US));
                 let away = self.scenario_dice.between(100_000, 1_900_000);
                 self.crash(leader, Crash::Power, Some(away));
@@ -138,7 +139,8 @@ impl World {
                 let (_, delay_us) = self.cx.params.delay_us;
                 let max = PLANNED_MAX_US + MESSAGES * delay_us;
                 failover.expect(Expected::Within(max));
-                // The leader last, as the operator does, or in any other turn.
+                // Choose the restart order: usually the leader last, as the Kubernetes operator does, otherwise a
+                // random rotation.
                 let mut turns = sids;
                 let by = self.scenario_dice.below(turns.len());
                 turns.rotate_left(by);
@@ -160,7 +162,7 @@ impl World {
         }
     }
 
-    /// A loaded machine lets each process run for moments only.
+    /// Simulates CPU starvation by pausing random servers briefly until `until`.
     fn stay_busy(&mut self, until: Us) {
         if self.cx.q.now() >= until {
             return self.next_step(1_500_000, Step::Next);
@@ -174,7 +176,7 @@ impl World {
         self.next_step(us, Step::Busy { until });
     }
 
-    /// A server is asked to stop: if it leads, it transfers the leadership first.
+    /// Restarts the first server in `left` once all servers are serving. A leader transfers its leadership first.
     fn restart(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
             self.next_step(500_000, Step::Next);
@@ -203,7 +205,7 @@ impl World {
         )
     }
 
-    /// It goes when a quorum follows its successor without it.
+    /// Stops the former leader, which is first in `left`, once its successor has a quorum without it.
     fn leave(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
             return Ok(());

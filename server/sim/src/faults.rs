@@ -1,65 +1,64 @@
-//! What goes wrong, and when: each fault is applied at a moment that the dice choose and undone a
-//! while later.
+//! The kinds of faults and their durations. Each fault starts at a random time and is reverted later.
 //!
-//! Some are single faults, some are little scenarios that lead to the states in which mistakes of
-//! ensembles live: everything loses power right after an acknowledgement; a leader is cut off with
-//! proposals that nobody else has, and rejoins; a server misses writes and is there when the others
-//! come back late; an election takes longer than a session lives.
+//! Some kinds combine several failures to reach states in which consensus bugs tend to occur: all machines lose power
+//! right after an acknowledgement; a leader is isolated with uncommitted proposals and rejoins; a lagging server
+//! restarts before an up-to-date one; an election outlasts the session timeout.
 
 use crate::queue::Us;
 use crate::seed::Dice;
 
-/// Kinds of faults.
+/// A kind of fault that the simulator can inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// kill -9 of one server.
+    /// One server process is killed with `kill -9`.
     Kill,
     /// One machine loses power.
     PowerLoss,
-    /// The leader's process or machine goes.
+    /// The leader's process is killed or its machine loses power.
     LeaderLoss,
     /// All machines lose power at about the same time.
     Blackout,
-    /// The same, right after the next acknowledged write.
+    /// All machines lose power right after the next write is acknowledged.
     BlackoutAfterAck,
-    /// kill -9 of all servers.
+    /// All server processes are killed with `kill -9`.
     KillAll,
-    /// SIGSTOP of one server, SIGCONT later.
+    /// One server is paused with SIGSTOP and later resumed with SIGCONT.
     Pause,
-    /// One server is cut off from the others.
+    /// One server is partitioned from all other servers.
     Isolate,
-    /// The leader is cut off from the others, its clients are not.
+    /// The leader is partitioned from the other servers, but its clients can still reach it.
     IsolateLeader,
-    /// The servers are split in two.
+    /// The servers are partitioned into two random groups.
     Split,
-    /// One direction between two servers.
+    /// Traffic between two servers is blocked in one direction.
     OneWay,
-    /// One connection breaks.
+    /// One TCP connection is reset.
     CutStream,
-    /// A client is cut off from a server.
+    /// One client is partitioned from one server.
     CutClient,
     /// One disk becomes slow.
     SlowDisk,
-    /// A server misses writes; then all lose power, and it comes back before one of the others.
+    /// One server is down and misses writes. Then all machines lose power, and the lagging server restarts before one
+    /// of the others.
     LagThenBlackout,
-    /// The leader dies while the others cannot reach each other.
+    /// All servers are partitioned from each other, long enough for the election to outlast session timeouts.
     LongElection,
-    /// The leader is asked to transfer the leadership, to any or to a certain server.
+    /// The leader is asked to transfer its leadership, to a given server or one of its choice.
     Transfer,
-    /// The same, and one of the servers dies in the middle of it.
+    /// A leadership transfer starts, and the leader or another server is killed shortly afterwards.
     BrokenTransfer,
-    /// The links of one server go down and up several times, at any period.
+    /// The network links of one server go down and up repeatedly, with a random period.
     Flap,
-    /// A client only pings, or only syncs and reads, for a while.
+    /// One client stops writing for a while and sends only pings, or only syncs and reads.
     IdleClient,
-    /// One disk completes nothing for a while.
+    /// One disk completes no operations for a while.
     HungDisk,
-    /// One port of a server loses one direction.
+    /// One server's quorum or election port drops all traffic in one direction.
     OneWayPort,
 }
 
 impl Fault {
-    /// All of them; the weights of a run are in this order.
+    /// All fault kinds, in the order used by `Parameters::fault_weights`.
     pub(crate) const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerLoss,
@@ -85,7 +84,7 @@ impl Fault {
         Self::OneWayPort,
     ];
 
-    /// Draws one by `weights`.
+    /// Picks a random fault kind according to `weights`.
     pub(crate) fn draw(dice: &mut Dice, weights: &[u64]) -> Self {
         let total: u64 = weights.iter().sum();
         let mut at = dice.between(0, total.max(1) - 1);
@@ -99,7 +98,7 @@ impl Fault {
     }
 }
 
-/// How long a server stays away: mostly shorter than anybody notices, sometimes for long.
+/// Draws the duration of a crash or pause: usually under a second, occasionally up to three.
 pub(crate) fn absence_us(dice: &mut Dice) -> Us {
     match dice.between(0, 9) {
         0..=2 => dice.between(1_000, 40_000),
@@ -108,7 +107,7 @@ pub(crate) fn absence_us(dice: &mut Dice) -> Us {
     }
 }
 
-/// How long a partition lasts.
+/// Draws the duration of a partition or another temporary fault.
 pub(crate) fn partition_us(dice: &mut Dice) -> Us {
     match dice.between(0, 9) {
         0..=3 => dice.between(5_000, 300_000),

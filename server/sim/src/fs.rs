@@ -1,12 +1,11 @@
-//! A disk in memory that keeps only what it must.
+//! An in-memory file system that models crash consistency: only synced data is guaranteed to survive a power loss.
 //!
-//! The killing of a process loses nothing. A loss of power loses or tears whatever was not made
-//! durable by the call that promises it: of a file the sectors written since its last sync, each on
-//! its own or in any prefix, and its new length; of a directory the creates, renames and removes
-//! since its last sync, from some point on. What was made durable stays.
+//! Killing a process loses nothing. On power loss, a file keeps an arbitrary subset of the sectors written since its
+//! last sync, the last of which may be torn, and either its old or its new length. A directory keeps an arbitrary
+//! prefix of the creates, renames and removes since its last sync.
 //!
-//! A fuse stops the disk in the middle of a sequence of calls: the one at which it blows and all
-//! later ones fail, as if the machine had gone at that moment.
+//! A crash point stops the disk in the middle of a sequence of calls: the mutating call that hits it and all later ones
+//! fail, as if the machine had crashed at that moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -17,10 +16,10 @@ use zk_storage::{Fs, FsFile};
 
 use crate::seed::Dice;
 
-/// A log of so many bytes has several records.
+/// A log file with at least this many used bytes is assumed to hold several records.
 const LONG_LOG: usize = 1500;
 
-/// What a disk writes in one piece.
+/// Sector size in bytes. Each sector independently survives a power loss or not.
 const SECTOR: u64 = 512;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +82,7 @@ impl Dir {
     }
 }
 
-/// Bytes behind the end of `bytes` and before `len` are zeros.
+/// The content of a sparse file. The range from the end of `bytes` up to `len` reads as zeros.
 #[derive(Debug, Clone, Default)]
 struct Content {
     bytes: Vec<u8>,
@@ -111,7 +110,7 @@ impl Content {
         self.len = len;
     }
 
-    /// Takes over one sector of another version, or the first `cut` bytes of it.
+    /// Copies the first `cut` bytes of a sector from another version of the file.
     fn take_sector(&mut self, from: &Self, sector: u64, cut: u64) {
         let offset = sector * SECTOR;
         let end = (offset + cut).min(from.len);
@@ -190,7 +189,7 @@ struct Disk {
     next: u64,
     dirs: BTreeMap<PathBuf, Dir>,
     locked: BTreeSet<PathBuf>,
-    /// Calls that change something until the disk stops; `None`: it does not.
+    /// Number of mutating calls that still succeed before the simulated crash; `None` if no crash point is set.
     fuse: Option<u64>,
     blown: bool,
 }
@@ -204,7 +203,7 @@ fn stopped() -> io::Error {
 }
 
 impl Disk {
-    /// Every call that changes something goes through here first.
+    /// Counts a mutating call, and fails once the crash point has been reached. Every mutating call starts with this.
     fn burn(&mut self) -> io::Result<()> {
         if let Some(left) = &mut self.fuse {
             if *left == 0 {
@@ -240,7 +239,7 @@ impl Disk {
         for path in paths {
             let parent = path.parent().map(Path::to_path_buf);
             let name = path.file_name().and_then(|n| n.to_str()).unwrap_or("");
-            // Parents come first in this order, so that they have decided.
+            // Paths are sorted, so the parent directory has already discarded its lost entries.
             let gone = parent.is_some_and(|parent| {
                 let dir = self.dirs.get(&parent);
                 !dir.is_some_and(|dir| dir.entries.contains_key(name))
@@ -254,7 +253,7 @@ impl Disk {
         self.drop_unlinked();
     }
 
-    /// Forgets files that no directory names, durably or not.
+    /// Deletes inodes that no directory entry, durable or not, refers to.
     fn drop_unlinked(&mut self) {
         let named: BTreeSet<u64> = self
             .dirs
@@ -269,12 +268,12 @@ impl Disk {
     }
 }
 
-/// The disk of one server; clones are the same disk.
+/// The file system of one server. Clones share the same underlying disk.
 #[derive(Debug, Clone)]
 pub(crate) struct SimFs(Arc<Mutex<Disk>>);
 
 impl SimFs {
-    /// Another disk with the same files, as a snapshot of a volume has them.
+    /// Returns an independent copy of this disk, like a volume snapshot.
     pub(crate) fn copy(&self) -> Self {
         let mut disk = self.disk().clone();
         (disk.locked, disk.fuse, disk.blown) = (BTreeSet::new(), None, false);
@@ -291,19 +290,19 @@ impl SimFs {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stops the disk after `calls` more calls that change something.
+    /// Sets a crash point: `calls` more mutating calls succeed, and all later ones fail.
     pub(crate) fn arm(&self, calls: u64) {
         self.disk().fuse = Some(calls);
     }
 
-    /// Takes the fuse out; tells whether it had blown.
+    /// Clears the crash point and returns whether it was hit.
     pub(crate) fn disarm(&self) -> bool {
         let mut disk = self.disk();
         disk.fuse = None;
         std::mem::take(&mut disk.blown)
     }
 
-    /// The disk is replaced by an empty one.
+    /// Erases all files, as if the disk had been replaced.
     pub(crate) fn wipe(&self) {
         let mut disk = self.disk();
         disk.inodes.clear();
@@ -311,7 +310,7 @@ impl SimFs {
         disk.dirs.insert(PathBuf::from("/"), Dir::default());
     }
 
-    /// Puts a file where it is durable at once, with its directories.
+    /// Creates a file and its parent directories, all immediately durable.
     pub(crate) fn put(&self, path: &str, bytes: &[u8]) {
         let path = Path::new(path);
         let mut disk = self.disk();
@@ -337,12 +336,12 @@ impl SimFs {
         }
     }
 
-    /// Flips a bit of a snapshot, or of a record in a log that others follow; tells where. `None`:
-    /// there is no such place.
+    /// Flips one bit in the newest snapshot or in a non-final record of a newer log. Returns a description of the
+    /// damage, or `None` if the chosen file is unsuitable or there is none.
     pub(crate) fn damage(&self, dice: &mut Dice) -> Option<String> {
         let mut disk = self.disk();
         let dir = disk.dirs.get(Path::new("/data/version-2"))?;
-        // Only what the next start will read: other damage may stay unseen until it is in nobody's way.
+        // Damage only files that the next recovery reads. Damage to other files might never be detected.
         let zxid = |name: &str, kind: &str| {
             let hex = name.strip_prefix(kind)?;
             u64::from_str_radix(hex, 16).ok()
@@ -365,7 +364,7 @@ impl SimFs {
         let (name, inode) = files.get(dice.below(files.len()))?.clone();
         let inode = disk.inodes.get_mut(&inode)?;
         let used = inode.now.bytes.iter().rposition(|byte| *byte != 0)?;
-        // The end of a log may be a torn write, which is no damage: keep away from it.
+        // Avoid the tail of a log, where recovery would treat the damage as a torn write.
         let (from, to) = match name.starts_with("log.") {
             true if used < LONG_LOG => return None,
             true => (20, used / 4),
@@ -384,7 +383,7 @@ impl SimFs {
         Some(format!("{name} damaged at {at}"))
     }
 
-    /// The power goes: what was not durable is lost or torn.
+    /// Simulates a power loss: unsynced changes may be lost or torn.
     pub(crate) fn lose_power(&self, dice: &mut Dice) {
         self.disk().lose_power(dice);
     }
@@ -454,7 +453,7 @@ impl FsFile for SimFile {
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         self.change(|inode| {
-            // Only what is cut off and written again changes; zeros at the end are the length.
+            // Only shrinking dirties sectors. Growing changes just the length, since the new range reads as zeros.
             if len < inode.now.len {
                 let kept = inode.now.bytes.len() as u64;
                 inode.touch(len, kept.max(len));
@@ -542,7 +541,7 @@ impl Fs for SimFs {
             dir.change(DirOp::Rename(source, target));
             return Ok(());
         }
-        // Each directory remembers its part by itself: a loss of power may leave both names.
+        // The two directories are synced independently, so a power loss may leave the file under both names.
         other.change(DirOp::Put(target, Entry::File(inode)));
         let (dir, source) = disk.dir_of(from)?;
         dir.change(DirOp::Remove(source));

@@ -1,4 +1,5 @@
-//! Gray failures: a server runs and answers, but its disk hangs or one of its ports loses bytes in one direction.
+//! Gray failures: a server keeps running, but its disk is slow or hangs, or one of its ports drops traffic in one
+//! direction.
 
 use crate::disk::Crash;
 use crate::drills::Step;
@@ -7,23 +8,25 @@ use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
-/// Writes must succeed at least this often while a healthy quorum can communicate.
+/// Maximum gap between successful writes during a gray failure that leaves a healthy quorum.
 const WRITE_GAP_MAX_US: Us = 10_000_000;
 
-/// How long the failure of a drill lasts: longer than that.
+/// Duration of a gray failure drill. Longer than `WRITE_GAP_MAX_US`, so that waiting for the failure to end is not
+/// enough.
 const DRILL_US: Us = 11_000_000;
 
-/// From the hang of the leader's disk to a new leader: half of `syncLimit`, the next write, and a transfer or an election.
+/// Maximum time from a hang of the leader's disk until there is a new leader. Covers half of `syncLimit`, the next
+/// write, and a leadership transfer or an election.
 const STEP_DOWN_MAX_US: Us = 8_000_000;
 
-/// A port between servers.
+/// A port used for communication between servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Port {
     Quorum,
     Election,
 }
 
-/// All bytes that one server receives, or all that it sends, on one port are lost.
+/// A fault that drops all inbound or all outbound traffic on one port of one server.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PortLoss {
     sid: u8,
@@ -33,7 +36,7 @@ pub(crate) struct PortLoss {
 }
 
 impl PortLoss {
-    /// Whether it drops what `from` sends to `to` at `now`.
+    /// Whether this fault drops traffic from server `from` to server `to` on `port` at time `now`.
     pub(crate) fn drops(self, port: Port, (from, to): (u8, u8), now: Us) -> bool {
         let sid = if self.is_inbound { to } else { from };
         (sid, port) == (self.sid, self.port) && now < self.until
@@ -41,12 +44,12 @@ impl PortLoss {
 }
 
 impl World {
-    /// The disk of a server completes nothing that it begins in the next `us`.
+    /// Hangs the disk of server `sid` for `us`: operations started in that period complete only after it.
     pub(crate) fn hang_disk(&mut self, sid: u8, us: Us) {
         self.cx.hung_disks.insert(sid, self.cx.q.now() + us);
     }
 
-    /// One port of a server loses one direction for `us`. Returns the port.
+    /// Drops one direction of traffic on a random port of server `sid` for `us`, and returns that port.
     pub(crate) fn lose_one_way(&mut self, sid: u8, us: Us) -> Port {
         let dice = &mut self.cx.dice;
         let port = if dice.percent(70) {
@@ -63,7 +66,8 @@ impl World {
         port
     }
 
-    /// One server of a healthy ensemble becomes sick, or all clients send large requests. Writes must go on.
+    /// Starts a drill in which one server has a gray failure or all clients send large requests. Writes must keep
+    /// succeeding.
     pub(crate) fn gray_drill(&mut self, leader: u8) {
         let (now, sids) = (self.cx.q.now(), self.sids());
         let sid = match self.scenario_dice.percent(60) {
@@ -93,7 +97,7 @@ impl World {
                 }
             }
             _ => {
-                // The election port matters only in an election.
+                // A broken election port matters only during an election, so force one by killing the leader.
                 if self.lose_one_way(sid, DRILL_US) == Port::Election {
                     self.crash(leader, Crash::Process, Some(100_000));
                 }
@@ -101,7 +105,7 @@ impl World {
         }
         let liveness = &mut self.cx.checks.liveness;
         liveness.expect_writes(now, WRITE_GAP_MAX_US, now + DRILL_US);
-        // The last operation of a slow disk may end much later.
+        // Delay the next drill, because the last operation on a slow disk can complete long after the fault ends.
         self.cx
             .q
             .after(DRILL_US + 6_000_000, Event::Drill(Step::Next));

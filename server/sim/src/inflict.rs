@@ -1,4 +1,5 @@
-//! Carries out the faults: crashes with their restarts, partitions with their healing.
+//! Injects faults into the simulation and schedules their recovery, such as the restart after a crash or the healing of
+//! a partition.
 
 use crate::disk::Crash;
 use crate::faults::{Fault, absence_us, partition_us};
@@ -7,7 +8,7 @@ use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
-/// All ways between two groups of servers, in both directions.
+/// Returns all directed network links between two groups of servers, in both directions.
 pub(crate) fn between(some: &[u8], others: &[u8]) -> Vec<(Host, Host)> {
     let mut ways = Vec::new();
     for a in some {
@@ -45,7 +46,7 @@ impl World {
         }
     }
 
-    /// Cuts ways for a while.
+    /// Blocks the given directed links and schedules their healing after `us`.
     pub(crate) fn partition(&mut self, ways: Vec<(Host, Host)>, us: Us) {
         for (from, to) in &ways {
             self.cx.net.block(*from, *to);
@@ -75,7 +76,7 @@ impl World {
         self.random_fault();
     }
 
-    /// Inflicts one of the faults that this run has enabled.
+    /// Injects one of the faults enabled for this run, unless random faults are suspended.
     pub(crate) fn random_fault(&mut self) {
         if self.cx.q.now() < self.calm_until {
             return;
@@ -93,8 +94,8 @@ impl World {
         self.inflict(fault, sid, &sids);
     }
 
-    /// A disk is replaced by an empty one, or a file on it is damaged while the machine is down; at
-    /// most a minority of disks at a time, which is what an ensemble survives.
+    /// Crashes a random voter and wipes or corrupts its disk. At most a minority of voters lack their data at any time,
+    /// since an ensemble cannot survive more.
     pub(crate) fn disk_fault(&mut self) {
         if !self.cx.faults {
             return;
@@ -104,7 +105,7 @@ impl World {
         if self.cx.q.now() < self.calm_until {
             return;
         }
-        // An observer's disk holds nothing that counts.
+        // Only voters are candidates, because an observer's disk does not count towards durability.
         let voters = self.cx.params.servers;
         let sids: Vec<u8> = (1..=voters).collect();
         let Some(sid) = self.cx.disk_dice.pick(&sids) else {
@@ -114,8 +115,8 @@ impl World {
         self.lose_disk(sid, away);
     }
 
-    /// The disk of a server that was just elected is lost, and it is back while the others still look
-    /// for it.
+    /// Wipes or corrupts the disk of a newly elected leader, and restarts it while its followers are still trying to
+    /// connect.
     pub(crate) fn disk_fault_of(&mut self, sid: u8) {
         if self.cx.faults && self.cx.q.now() >= self.calm_until && sid <= self.cx.params.servers {
             let away = self.cx.disk_dice.between(10_000, 120_000);
@@ -211,7 +212,8 @@ impl World {
         }
     }
 
-    /// Tells whoever leads to transfer the leadership; half of the time to `sid`.
+    /// Asks the current leader to transfer its leadership: half of the time to `sid`, otherwise to a server of its
+    /// choice.
     fn transfer(&mut self, sid: u8) {
         let Some(leader) = self.leader() else {
             return;
@@ -226,7 +228,7 @@ impl World {
         self.cx.q.after(0, event);
     }
 
-    /// Cuts `ways` several times. Connections either stall or are reset each time.
+    /// Blocks and unblocks the given links several times. Connections either stall each time or are reset each time.
     fn flap(&mut self, ways: Vec<(Host, Host)>) {
         let dice = &mut self.cx.dice;
         let (us, up_us) = (
@@ -240,7 +242,7 @@ impl World {
         }
     }
 
-    /// Begins a partition, which resets the connections through it if `resets`.
+    /// Starts a partition of the given links. If `resets` is true, the connections across them are reset first.
     pub(crate) fn cut(&mut self, ways: Vec<(Host, Host)>, us: Us, resets: bool) {
         if !self.cx.faults || self.is_quiet {
             return;
@@ -248,7 +250,7 @@ impl World {
         for (from, to) in ways.iter().filter(|_| resets) {
             self.cx.net.reset_between(&mut self.cx.q, *from, *to, 0);
         }
-        // After the resets have arrived.
+        // Start the partition 1 us later, so that it does not block the resets.
         self.cx.q.after(1, Event::Partition { ways, us });
     }
 
@@ -276,7 +278,7 @@ impl World {
         }
     }
 
-    /// The faults that are partitions of some kind.
+    /// Injects one of the fault kinds that are network partitions.
     fn cut_ways(&mut self, fault: Fault, sid: u8, sids: &[u8], others: &[u8]) {
         let mut us = partition_us(&mut self.cx.dice);
         let ways = match fault {
@@ -322,7 +324,8 @@ impl World {
             | Fault::OneWayPort
             | Fault::LagThenBlackout => between(&[sid], others),
         };
-        // A firewall that rejects packets on one side: that side sees resets at once, and the other only silence.
+        // Sometimes simulate a firewall that rejects packets: one side sees resets at once, while the other sees only
+        // silence.
         if let Some((deaf, _)) = ways.first().filter(|_| self.cx.dice.percent(30)) {
             for (from, to) in ways.iter().filter(|(_, to)| to == deaf) {
                 self.cx.net.reset_between(&mut self.cx.q, *from, *to, us);
@@ -332,13 +335,15 @@ impl World {
         self.partition(ways, us);
     }
 
-    /// A server misses writes; then power fails everywhere, and it is back before one of the others.
+    /// Kills server `sid` so that it misses writes, then cuts power to all machines. The lagging server restarts before
+    /// one of the others.
     fn lag_then_blackout(&mut self, sid: u8, others: &[u8]) {
         let lag = self.cx.dice.between(200_000, 900_000);
         self.crash(sid, Crash::Process, Some(lag + 20_000));
         let late = self.cx.dice.pick(others);
         self.cx.q.after(lag, Event::Blackout);
-        // Starts are idempotent: this one is simply the earliest for most.
+        // Restart all but one server early. Starts are idempotent, so the restarts that the blackout schedules do no
+        // harm.
         for other in others.iter().filter(|s| Some(**s) != late) {
             let pause = lag + self.cx.dice.between(1_000, 30_000);
             self.cx.q.after(pause, Event::Start { sid: *other });

@@ -1,6 +1,7 @@
-//! What a learner reads from its leader: packets, and after SNAP a snapshot body and a signature.
+//! Decodes the byte stream that a learner receives from its leader: packets and, after SNAP, a snapshot body and a
+//! signature.
 //!
-//! Bytes come in pieces of any size and go through the shipped parsers, as they do in the server.
+//! Bytes arrive in chunks of any size and pass through the production parsers.
 
 use bytes::{Buf, BytesMut};
 use zk_core::{Database, RecoveryBuilder};
@@ -9,7 +10,7 @@ use zk_wire::quorum::{From, Packet};
 use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
 
-/// Largest field on a quorum connection, bytes.
+/// Maximum length in bytes of a field in a quorum packet, snapshot or client frame.
 pub(crate) const FIELD_LEN_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -26,21 +27,21 @@ enum Stage {
     },
 }
 
-/// The bytes that came and what is expected next.
+/// An incremental decoder for the byte stream from a leader.
 #[derive(Debug)]
 pub(crate) struct Intake {
     buf: BytesMut,
     stage: Stage,
 }
 
-/// Something whole.
+/// A complete packet or snapshot received from the leader.
 #[derive(Debug)]
 pub(crate) enum Incoming {
     Packet(Packet),
     Snapshot { zxid: Zxid, database: Box<Database> },
 }
 
-/// Length word and text of the signature.
+/// Returns the length-prefixed signature string that follows a snapshot in the stream.
 pub(crate) fn signature() -> Vec<u8> {
     let mut w = zk_wire::jute::Writer::new();
     w.string(SNAP_SIGNATURE);
@@ -59,7 +60,7 @@ impl Intake {
         self.buf.extend_from_slice(bytes);
     }
 
-    /// The next whole thing; `None` when more bytes are needed.
+    /// Decodes the next packet or snapshot. Returns `None` if more bytes are needed.
     pub(crate) fn next(&mut self) -> Result<Option<Incoming>, String> {
         loop {
             match std::mem::replace(&mut self.stage, Stage::Packets) {

@@ -1,7 +1,8 @@
-//! What must always hold, a file each with its source and a test on a made-up violation.
+//! The invariants that every run must satisfy, one per module. Most modules cite their source and test their checker
+//! against a hand-made violation.
 //!
-//! The world tells [`Invariants`] what servers and clients do; the first thing that must not be
-//! ends the run. None of them looks into the core: they see logs, epochs, packets and replies.
+//! `Checks` feeds the checkers with the actions of servers and clients, and the first violation ends the run. The
+//! checkers do not inspect the core's internal state. They observe logs, epochs, packets and replies.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,12 +31,12 @@ pub(crate) mod total_order;
 pub(crate) mod transfer;
 pub(crate) mod watches;
 
-/// Something that must not be.
+/// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which invariant.
+    /// The name of the violated invariant.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the observed behavior that violates the invariant.
     pub detail: String,
 }
 
@@ -45,10 +46,10 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What a check says.
+/// The result of an invariant check.
 pub(crate) type CheckResult = Result<(), Violation>;
 
-/// Makes a violation of `invariant` unless `holds`.
+/// Returns a violation of `invariant` if `holds` is false.
 pub(crate) fn ensure(
     holds: bool,
     invariant: &'static str,
@@ -63,7 +64,7 @@ pub(crate) fn ensure(
     })
 }
 
-/// Exchanges what is known of two servers.
+/// Swaps the entries of servers `a` and `b` in a per-server map.
 fn exchange<T>(known: &mut BTreeMap<u8, T>, a: u8, b: u8) {
     let (of_a, of_b) = (known.remove(&a), known.remove(&b));
     known.extend(of_a.map(|value| (b, value)));

@@ -1,35 +1,39 @@
-//! Whole ensembles of the shipped core and the shipped storage, in virtual time, from one seed.
+//! A deterministic simulator that runs whole ensembles of the production core and storage code in virtual time.
 //!
-//! A [`run_seed`] is single-threaded and deterministic: servers, disks, network and clients are
-//! values, time is a number, chance is one stream from the seed. Servers crash, lose power with
-//! unsynced writes lost or torn, pause, get slow disks; the network partitions and flaps, and stalls or
-//! resets single connections (`link_faults.rs`). After each event the invariants are checked, a file each under
-//! `invariants/` with its source. One seed gives one trace, on every machine.
+//! A run ([`run_seed`]) is a single-threaded discrete-event simulation. Servers, disks, the network and clients are
+//! in-memory models, and all randomness derives from one seed, so a seed produces the same trace on every machine. The
+//! invariants under `invariants/` are checked as events happen, and the first violation ends the run.
 //!
 //! ```text
-//!   seed --> Parameters, Dice
+//!   seed --> Parameters, Dice (random number generator)
 //!              |
 //!   World:   Queue of events --> Server (Peer + Storage + SimFs)  <-- Net -->  Client (Workload)
-//!              ^                     |  what it logs, applies, says     |  what it sees
+//!              ^                     |  log writes, commits, packets    |  replies, watch events
 //!            faults                  +------------> Checks <------------+
 //! ```
 //!
-//! Known mistakes can be switched on (`zk_core::bugs`); that each of them is found proves that the
-//! simulator sees something.
+//! The seed selects a subset of these faults:
 //!
-//! In some runs the members change: servers come and go, observe and vote, and the leader is among
-//! them.
+//! - Servers crash, pause, or lose power, which loses or tears unsynced writes (`faults.rs`, `fs.rs`).
+//! - Disks are wiped or corrupted (`fault_injection.rs`).
+//! - The network partitions and flaps, and single connections stall or reset (`link_faults.rs`).
+//! - Disks slow down or hang, and ports drop traffic in one direction (`gray_failures.rs`).
+//! - Large requests keep a server's CPU busy (`cpu_cost.rs`).
 //!
-//! In some runs there are drills in place of faults: one thing at a time happens to an ensemble that is well, mostly
-//! while nobody writes, and what it costs has a bound.
+//! Some runs also include:
 //!
-//! In some runs the votes migrate to new machines and back, or the ensemble is lost and restored from a backup,
-//! or people make mistakes (`mistakes.rs`). [`search`] continues runs from the situations that few of them reach.
+//! - Reconfigurations that add, remove, promote and demote servers, including the leader.
+//! - Scripted combinations of faults (`scenario.rs`).
+//! - Drills instead of random faults: one fault at a time in a healthy ensemble, with a limit on downtime
+//!   (`drills.rs`).
+//! - A migration of votes to new machines and back (`migration.rs`), a restore from backup (`restore.rs`), or
+//!   administrator mistakes (`admin_mistakes.rs`).
 //!
-//! Turns take time (`cost.rs`), and in some runs clients send large requests. Servers also fail partly (`gray.rs`).
+//! [`search`] is a coverage-guided search that branches runs off from rarely reached states. Known bugs can be switched
+//! on (`zk_core::bugs`) to verify that the simulator detects each of them.
 //!
-//! Left out: disk errors other than crashes and hangs, and Apache servers in the ensemble (some servers run without
-//! our extensions, as Apache's do).
+//! Not simulated: I/O errors other than crashes and hangs, and real Apache servers in the ensemble. To approximate the
+//! latter, some servers run without Quorate's protocol extensions.
 
 mod checks;
 mod client;

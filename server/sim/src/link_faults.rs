@@ -1,45 +1,46 @@
-//! Faults of single connections: what TCP, proxies and NAT do below the level of a partition.
+//! Faults of individual connections, as caused by TCP, proxies and NAT without a full partition.
 //!
-//! Each packet can start one, so they hit connections at the moments at which the protocol uses them.
+//! Any packet can trigger such a fault, so connections fail just when the protocol is using them.
 //!
 //! - A stall delays one direction of one connection, as retransmissions do. Other connections between the same two
-//!   machines overtake it.
-//! - A one-sided reset closes a connection at the sender. The receiver still gets the bytes in flight, and learns of
-//!   the end much later. So an old connection outlives its replacement.
-//! - Election messages are delayed, and so reordered, like those of a replaced connection.
+//!   machines can overtake it.
+//! - A one-sided reset closes a connection at the sender. The receiver still gets the bytes in flight and sees the
+//!   close much later, so an old connection can overlap with its replacement.
+//! - Election messages are delayed and thereby reordered, as if they had been sent over a connection that was since
+//!   replaced.
 
 use crate::queue::Us;
 use crate::seed::Dice;
 
-/// How often each fault starts, per thousand packets.
+/// The probability of each connection fault, per thousand packets.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Rates {
     pub stall: u64,
     pub reset: u64,
 }
 
-/// The rates of one run. The default has no faults.
+/// The connection fault rates of one run. The default has no faults.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct LinkFaults {
     pub between_servers: Rates,
     pub with_clients: Rates,
-    /// The share of stalls during which the sender resets its connection, percent.
+    /// Percentage of stalls during which the sender also resets the connection.
     pub reset_in_stall: u64,
-    /// Delayed election messages, per thousand.
+    /// Number of election messages per thousand that get an extra delay.
     pub mail_delay: u64,
 }
 
-/// What happens to a connection after a packet.
+/// The connection fault, if any, that sending one packet triggers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Mishap {
-    /// The delay of this packet and all later ones in its direction.
+    /// Stall duration for this packet. Later packets in the same direction queue behind it.
     pub stall_us: Us,
-    /// When the sender sees a reset, and how much later the receiver does.
+    /// If the connection is reset, the delays until the sender and the receiver notice, both measured from now.
     pub reset_us: Option<(Us, Us)>,
 }
 
 impl LinkFaults {
-    /// Enables a random subset of the faults, each at a random rate.
+    /// Enables a random subset of the connection faults, each at a random rate.
     pub(crate) fn draw(dice: &mut Dice) -> Self {
         let mut pick = |rates: &[u64]| dice.pick(rates).unwrap_or(0);
         Self {
@@ -56,7 +57,7 @@ impl LinkFaults {
         }
     }
 
-    /// Decides the fate of one packet.
+    /// Draws the fault, if any, that one packet triggers. `has_client` selects the rates for client connections.
     pub(crate) fn mishap(&self, dice: &mut Dice, has_client: bool) -> Mishap {
         let rates = match has_client {
             true => self.with_clients,
@@ -77,7 +78,7 @@ impl LinkFaults {
         Mishap { stall_us, reset_us }
     }
 
-    /// The extra delay of an election message.
+    /// Draws the extra delay of an election message, which is usually zero.
     pub(crate) fn mail_delay_us(&self, dice: &mut Dice) -> Us {
         match self.mail_delay > 0 && dice.per_mille(self.mail_delay) {
             true => dice.any_scale(8_000, 1_000_000),

@@ -1,6 +1,7 @@
-//! `quorate-sim`: many seeds, one seed again, or all known mistakes.
+//! The `quorate-sim` command: runs many seeds, replays one seed, runs a coverage-guided search, or checks that all
+//! known bugs are detected.
 //!
-//! The command that replays a failure is printed with it.
+//! Each violation is printed with the command that replays it.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::Bugs;
 use zk_sim::{Branch, Counts, Operation, Path, Report, RunConfig, STEPS_DEFAULT, run_many, search};
 
-/// Seeds in which a known mistake must be found.
+/// Maximum number of seeds within which each known bug must be detected.
 const BUG_SEEDS_MAX: u64 = 4000;
 
 #[derive(Debug, Parser)]
@@ -25,7 +26,7 @@ struct Cli {
     /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// With --seed: continue with other random choices from this event on, as a search prints it.
+    /// With --seed: switch to a new random seed at the given step. Use the values that a search prints.
     #[arg(long, value_name = "STEP:SEED")]
     branch: Vec<Branch>,
     /// Print every event.
@@ -40,26 +41,27 @@ struct WorldArgs {
     /// Number of servers.
     #[arg(long, value_enum, default_value = "mixed", global = true)]
     servers: Servers,
-    /// Whether there are reconfigurations. Defaults to the choice of the seed.
+    /// Whether to run reconfigurations. By default, the seed decides.
     #[arg(long, global = true)]
     reconfigs: Option<bool>,
-    /// Whether to test planned operations instead of faults. Defaults to the choice of the seed.
+    /// Whether to run drills (one fault or planned restart at a time) instead of random faults. By default, the seed
+    /// decides.
     #[arg(long, global = true)]
     drills: Option<bool>,
-    /// Whether there are scripted scenarios of several faults. Defaults to the choice of the seed.
+    /// Whether to run scripted multi-fault scenarios. By default, the seed decides.
     #[arg(long, global = true)]
     scenarios: Option<bool>,
-    /// What is done to the ensemble besides the faults. Defaults to the choice of the seed.
+    /// Administrative operation to perform while faults are injected. By default, the seed decides.
     #[arg(long, value_enum, global = true)]
     operation: Option<Operation>,
-    /// Number of events until the faults end.
+    /// Number of events to simulate before fault injection stops.
     #[arg(long, default_value_t = STEPS_DEFAULT, global = true)]
     steps: u64,
-    /// Known bug to turn on.
+    /// Name of a known bug to turn on.
     #[arg(long, global = true)]
     bug: Option<String>,
-    /// Skip the checks of durability on a quorum and of established epochs, to test whether the consequences of
-    /// a violation are found.
+    /// Skip the checks of protocol-internal guarantees (quorum durability, established epochs, leadership transfers,
+    /// empty disks), to test that the other invariants catch the consequences of a violation.
     #[arg(long, global = true)]
     effects_only: bool,
     /// Number of threads.
@@ -78,7 +80,7 @@ enum Servers {
 
 #[derive(Debug, Subcommand)]
 enum Job {
-    /// Run many seeds. None may violate an invariant.
+    /// Run many seeds, and fail if any violates an invariant.
     Run {
         /// Number of seeds.
         #[arg(long, default_value_t = 1000)]
@@ -90,7 +92,7 @@ enum Job {
         #[arg(long)]
         keep_going: bool,
     },
-    /// Search with coverage guidance. No run may violate an invariant.
+    /// Run a coverage-guided search, and fail if any run violates an invariant.
     Search {
         /// Number of runs.
         #[arg(long, default_value_t = 1000)]
@@ -99,7 +101,7 @@ enum Job {
         #[arg(long, default_value_t = 1)]
         from: u64,
     },
-    /// Run with each known bug turned on. Each must be found.
+    /// Turn on each known bug in turn, and fail if any goes undetected.
     Bugs,
 }
 
@@ -193,7 +195,7 @@ fn one(cli: &Cli, seed: u64) -> Result<bool> {
     Ok(judge(&report, &cli.world, &cli.branch))
 }
 
-/// Prints a violation with the command that repeats it; tells whether there is none.
+/// Prints the report's violation, if any, with the command that replays it. Returns true if the run passed.
 fn judge(report: &Report, world: &WorldArgs, branches: &[Branch]) -> bool {
     let Some(violation) = &report.violation else {
         return true;

@@ -1,10 +1,11 @@
-//! A migration under faults: the vote of each id moves between an old and a new machine, there and back.
+//! Simulates a migration under faults: the vote of each server id moves from an old machine to a new one and back.
 //!
-//! With N voters, the new machine of id K runs without a vote as server N + K. A vote moves as `quorate-server`'s
-//! `migration` moves it: the voter is stopped, a write is committed through the new machine, and then either machine
-//! starts as server K. The simulator knows servers by their ids, so the two exchange their disks.
+//! With N voters, the new machine for id K runs as the non-voting server N + K. A vote moves as in the `migration`
+//! module of `quorate-server`: the voter is stopped, a barrier write is committed through the new machine, and then one
+//! of the two machines starts as server K. The simulator identifies servers by id, so it models the move by swapping
+//! their disks.
 //!
-//! Unlike the operator, this does not wait for a healthy ensemble.
+//! Unlike the Kubernetes operator, the simulator does not wait for a healthy ensemble before it moves a vote.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -19,34 +20,34 @@ use crate::queue::Us;
 use crate::workload::Workload;
 use crate::world::{Event, World};
 
-/// The client that writes the barrier.
+/// The id of the simulated client that submits the migration's barrier write.
 const BARRIER_CLIENT: u8 = 90;
 
-/// A barrier that takes longer is begun again.
+/// Timeout after which the barrier write is retried.
 const BARRIER_MAX_US: Us = 1_000_000;
 
 const POLL_US: Us = 10_000;
 
-/// An id whose voter is stopped.
+/// A vote move in progress. No machine votes under `id` until the move completes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Vacancy {
     id: u8,
-    /// Whether the old machine gets the vote.
+    /// Whether the vote ends up on the old machine, as in a rollback or an aborted move.
     goes_back: bool,
     barrier: Option<Barrier>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Barrier {
-    /// The process that it goes through.
+    /// The incarnation of the server process through which the barrier write is submitted.
     incarnation: u64,
     until: Us,
-    /// Once the write is acknowledged: what has to be durable.
+    /// Set once the barrier write is acknowledged: the disk operation that must be durable before the vote moves.
     issued: Option<DiskSeq>,
 }
 
 impl World {
-    /// The next step of the migration.
+    /// Advances the migration by one step and schedules the next.
     pub(crate) fn migrate(&mut self) -> CheckResult {
         let vacancy = self.vacancy;
         match vacancy {
@@ -63,15 +64,15 @@ impl World {
         self.cx.params.servers + id
     }
 
-    /// Stops the voter of some id.
+    /// Starts a vote move by stopping the voter with a random id.
     fn vacate(&mut self) {
         let ids: Vec<u8> = (1..=self.cx.params.servers).collect();
         let Some(id) = self.operation_dice.pick(&ids) else {
             return;
         };
-        // While the new machine votes, the old one is stopped in its place.
+        // If the vote is already on the new machine, the non-voter slot holds the stopped old machine.
         let was_moved = !self.sids().contains(&self.non_voter(id));
-        // Some moves are aborted.
+        // Abort 20% of the moves, which leaves the vote where it was.
         let goes_back = was_moved != self.operation_dice.percent(20);
         let now = self.cx.q.now();
         self.cx.trace.note(now, "vacate", u64::from(id), &[], || {
@@ -80,7 +81,8 @@ impl World {
         self.shut_down(id);
         if was_moved {
             self.exchange_machines(id);
-            // What was acknowledged under this id is on the other disk.
+            // The transactions acknowledged under this id are now on the swapped-out disk, so treat the id as having
+            // lost data.
             self.cx.checks.durability.disk_lost(id);
             self.power_up(self.non_voter(id));
         }
@@ -91,7 +93,7 @@ impl World {
         });
     }
 
-    /// Advances the barrier; tells whether it is passed.
+    /// Submits or polls the barrier write. Returns true once the write is durable and the vote can move.
     fn may_fill(&mut self, vacancy: Vacancy) -> bool {
         let (sid, now) = (self.non_voter(vacancy.id), self.cx.q.now());
         let Some(server) = self.servers.get(&sid).filter(|server| !server.paused) else {
@@ -153,7 +155,7 @@ impl World {
         }
     }
 
-    /// Gives the id a voter again.
+    /// Completes a vote move by starting the old or the new machine as voter `id`.
     fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> CheckResult {
         self.end_barrier();
         self.vacancy = None;
@@ -171,7 +173,7 @@ impl World {
         self.cx.checks.vote_moved(id)
     }
 
-    /// Ends a server's process, and keeps it from starting.
+    /// Crashes server `sid` and prevents it from restarting.
     fn shut_down(&mut self, sid: u8) {
         let crash = match self.operation_dice.percent(50) {
             true => Crash::Process,
@@ -191,7 +193,7 @@ impl World {
         self.cx.q.after(pause, Event::Start { sid });
     }
 
-    /// The machines of an id change places. Neither runs.
+    /// Swaps the disks and settings of the old and the new machine for `id`. Both must be stopped.
     fn exchange_machines(&mut self, id: u8) {
         let other = self.non_voter(id);
         let mut both = self.servers.values_mut();

@@ -1,11 +1,12 @@
-//! Mistakes of operators, one after the other, among the other faults.
+//! Simulates administrator mistakes, one at a time, in addition to the random faults.
 //!
-//! - One member is restored from a backup. That is safe at any time, like the loss of its disk.
-//! - One member gets an old copy of its data directory back.
-//! - A follower's machine is cloned with its id.
+//! - A single member is restored from a backup. Like a disk loss, this is safe at any time.
+//! - A member's data directory is replaced by a stale copy.
+//! - A follower's machine is cloned, including its server id.
 //!
-//! No server can tell an old copy or a clone from the real disk until it has met a leader. So these two happen while the
-//! ensemble is healthy, and the other faults pause until the server is in sync or shut out.
+//! A server cannot detect a stale copy or a clone until it has contacted a leader. These two mistakes are therefore
+//! made only in a healthy ensemble, and other faults are suspended until the server is back in sync or has been
+//! rejected.
 
 use zk_core::Database;
 
@@ -18,43 +19,43 @@ use crate::world::{Event, World};
 
 const POLL_US: Us = 20_000;
 
-/// Faults that were planned or have stalled a connection are over after this time.
+/// Time to wait for already scheduled faults and connection stalls to pass before checking the ensemble's health.
 const SETTLE_US: Us = 2_100_000;
 
-/// How long a clone runs.
+/// Time for which a cloned server keeps running.
 const CLONE_US: Us = 1_000_000;
 
-/// Bound of waiting for a healthy ensemble.
+/// Maximum time to wait for the ensemble to become healthy.
 const HEALTHY_MAX_US: Us = 15_000_000;
 
-/// A machine that runs with the id of another.
+/// A cloned machine and the server id that it duplicates.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cloned {
     pub machine: u8,
     pub id: u8,
 }
 
-/// The next step.
+/// A scheduled step in simulating an administrator mistake.
 #[derive(Debug, Clone)]
 pub(crate) enum Mistake {
-    /// Chooses the next mistake, and takes the backup or the copy for it.
+    /// Chooses the next mistake and takes the backup or disk copy that it needs.
     Choose,
-    /// Restores this backup on one member.
+    /// Restores the given backup on a single member.
     RestoreOne(Box<Database>),
-    /// Stops the other faults, then continues with the inner step.
+    /// Suspends the other faults, then runs the inner step once the ensemble is healthy.
     Quiet(Box<Mistake>),
-    /// Continues with the inner step as soon as all members serve, which must be before the given time.
+    /// Runs the inner step as soon as all members are serving. Missing the given deadline is a liveness violation.
     WhenHealthy(Box<Mistake>, Us),
-    /// Puts this copy of its disk back on a member.
+    /// Replaces the given member's disk with a stale copy.
     OldCopy(u8, SimFs),
-    /// Starts a clone of a follower.
+    /// Starts a second machine with a follower's server id and a copy of its disk.
     StartClone,
-    /// Stops the clone, if there is one, and lets the other faults continue.
+    /// Stops the clone, if any, and re-enables the other faults.
     End,
 }
 
 impl World {
-    /// Plans the first mistake. The spare machine runs only as a clone.
+    /// Schedules the first mistake, and stops the spare machine, which is used only as a clone.
     pub(crate) fn plan_mistakes(&mut self, after_us: Us) {
         self.set_spare_stopped(true);
         self.plan(after_us, Mistake::Choose);
@@ -153,7 +154,8 @@ impl World {
     fn restore_one(&mut self, backup: &Database) -> CheckResult {
         let members = self.members();
         let durability = &self.cx.checks.durability;
-        // A restored server and an empty one would be a majority that starts with the backup.
+        // Require all members to have data. Otherwise the restored server and an empty one could form a majority that
+        // adopts the backup.
         let all_have_data = members
             .iter()
             .all(|sid| durability.end(*sid).counter() != 0);
@@ -196,7 +198,7 @@ impl World {
         self.plan(CLONE_US, Mistake::End);
     }
 
-    /// Tells the trace and the invariants that a machine has another disk.
+    /// Records in the trace and the invariant checkers that the disk of machine `sid` was replaced.
     fn note_mistake(&mut self, sid: u8, what: &'static str) {
         let checks = &mut self.cx.checks;
         checks.counts.mistakes += 1;

@@ -1,13 +1,11 @@
-//! The network: ordered streams that may stall or break, and the lossy mail of the election port.
+//! The simulated network: TCP-like streams that can stall or break, and lossy election messages.
 //!
-//! A stream is what TCP gives: bytes in order or nothing. A partition holds its bytes back, and they
-//! arrive after it heals unless an end was closed in the meantime. A process that dies closes its
-//! ends, and the other side hears of it; a machine that loses power closes nothing, and the other
-//! side hears of it only when it sends to the machine that is up again.
+//! A stream delivers bytes in order or not at all. A partition buffers them until it heals, unless an end is closed
+//! first. When a process dies, its streams are closed and the remote ends are notified. When a machine loses power,
+//! nothing is sent, and a remote end notices only when it sends data to the rebooted machine.
 //!
-//! Election messages keep the semantics of the election port: one slot per receiver, where a newer
-//! message replaces the one that could not be sent yet, and the last one sent comes again after a
-//! reconnect.
+//! Election messages follow the semantics of the real election port. Each sender has a one-message outbox per receiver,
+//! in which a newer message replaces an unsent one. The last message sent may be repeated after a reconnect.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,18 +16,18 @@ use crate::queue::{Queue, Us};
 use crate::seed::Dice;
 use crate::world::Event;
 
-/// A machine: of a server or of a client.
+/// A machine on the simulated network, which runs either a server or a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Host {
     Server(u8),
     Client(u8),
 }
 
-/// A stream; never used twice.
+/// Identifies a simulated TCP connection. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StreamId(u64);
 
-/// One of the two ends.
+/// One of the two ends of a simulated TCP connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum End {
     Dialer,
@@ -45,7 +43,7 @@ impl End {
     }
 }
 
-/// What travels in a stream.
+/// A unit of delivery on a stream: data, or the end of the stream.
 #[derive(Debug, Clone)]
 pub(crate) enum Piece {
     Data(Bytes),
@@ -56,11 +54,11 @@ pub(crate) enum Piece {
 struct Side {
     host: Host,
     open: bool,
-    /// Until then this side, if it is closed, answers data with no reset.
+    /// Until this time, a closed side drops incoming data instead of answering with a reset.
     mute_until: Us,
-    /// When the last piece under way to this side arrives.
+    /// Arrival time of the last segment in flight to this side. Later segments must not overtake it.
     last_at: Us,
-    /// Pieces to this side that wait for a partition to heal.
+    /// Segments for this side that are buffered until a partition heals.
     stalled: VecDeque<Piece>,
 }
 
@@ -79,16 +77,16 @@ impl Stream {
     }
 }
 
-/// All of it.
+/// The simulated network, with its streams, partitions and election messages.
 #[derive(Debug)]
 pub(crate) struct Net {
     delay_us: (Us, Us),
     pub faults: LinkFaults,
     next: u64,
     streams: BTreeMap<StreamId, Stream>,
-    /// How many partitions block the way from the first to the second.
+    /// For each directed link `(from, to)`, the number of partitions that currently block it.
     blocked: BTreeMap<(Host, Host), u32>,
-    /// Machines without power.
+    /// Machines that are currently powered off.
     off: BTreeSet<Host>,
     mail: BTreeMap<(u8, u8), Bytes>,
     mail_pumping: BTreeSet<(u8, u8)>,
@@ -112,24 +110,24 @@ impl Net {
 
     pub(crate) fn delay(&self, dice: &mut Dice) -> Us {
         let (low, high) = self.delay_us;
-        // One in fifty packets is late, as after a lost one.
+        // One packet in fifty takes four times as long, as if it had been retransmitted.
         let late = if dice.percent(2) { 4 } else { 1 };
         dice.between(low, high) * late
     }
 
-    /// Whether bytes cannot go from one to the other now.
+    /// Whether a partition currently blocks traffic from `from` to `to`.
     pub(crate) fn is_blocked(&self, from: Host, to: Host) -> bool {
         self.blocked.contains_key(&(from, to))
     }
 
-    /// Whose side of a stream this is; `None` when the stream is gone.
+    /// Returns the host at the given end of a stream, or `None` if the stream no longer exists.
     pub(crate) fn host(&mut self, id: StreamId, end: End) -> Option<Host> {
         self.streams
             .get_mut(&id)
             .map(|stream| stream.side(end).host)
     }
 
-    /// Whether a connection can be made.
+    /// Whether `a` can connect to `b`: `b` is powered on and neither direction is blocked.
     pub(crate) fn reachable(&self, a: Host, b: Host) -> bool {
         !self.off.contains(&b) && !self.is_blocked(a, b) && !self.is_blocked(b, a)
     }
@@ -138,7 +136,7 @@ impl Net {
         *self.blocked.entry((from, to)).or_default() += 1;
     }
 
-    /// Takes one partition off the way; what it held back goes on.
+    /// Removes one partition from a directed link. If none remains, schedules delivery of the buffered traffic.
     pub(crate) fn unblock(&mut self, q: &mut Queue<Event>, dice: &mut Dice, from: Host, to: Host) {
         if let Some(count) = self.blocked.get_mut(&(from, to)) {
             *count -= 1;
@@ -152,7 +150,7 @@ impl Net {
                 let source = stream.side(to_end.other()).host;
                 let side = stream.side(to_end);
                 if source == from && side.host == to {
-                    // Retransmitted one after the other; what comes later waits behind them.
+                    // Release the buffered segments one by one, like retransmissions. Newer segments queue behind them.
                     let mut at = q.now();
                     for _ in 0..side.stalled.len() {
                         at += dice.between(50, 2_000);
@@ -170,7 +168,7 @@ impl Net {
         self.mail_reconnect(q, dice, from, to);
     }
 
-    /// Makes a stream; both ends are open at once.
+    /// Opens a stream. Both ends are open immediately, without a simulated handshake.
     pub(crate) fn connect(&mut self, dialer: Host, acceptor: Host) -> StreamId {
         self.next += 1;
         let id = StreamId(self.next);
@@ -189,7 +187,7 @@ impl Net {
         id
     }
 
-    /// Sends from the side `from`; bytes into a closed stream are gone.
+    /// Sends `data` from the end `from`, which may trigger a stall or reset. Data written to a closed end is dropped.
     pub(crate) fn send(
         &mut self,
         q: &mut Queue<Event>,
@@ -214,7 +212,7 @@ impl Net {
         }
     }
 
-    /// Breaks a stream. The side `first` sees that after `first_us`, and the other one after `second_us`.
+    /// Resets a stream. The end `first` notices after `first_us`, and the other end after `second_us`.
     fn reset(
         &mut self,
         q: &mut Queue<Event>,
@@ -231,7 +229,7 @@ impl Net {
         }
     }
 
-    /// Resets all streams from one machine to another. `to` notices `late_us` later.
+    /// Resets all streams between two hosts. `from` notices immediately, and `to` after `late_us`.
     pub(crate) fn reset_between(
         &mut self,
         q: &mut Queue<Event>,
@@ -246,13 +244,13 @@ impl Net {
         }
     }
 
-    /// Whether the other side of a stream has closed it, so that what arrives is late.
+    /// Whether either end has closed the stream, which makes any data still arriving on it stale.
     pub(crate) fn is_abandoned(&self, id: StreamId) -> bool {
         let stream = self.streams.get(&id);
         stream.is_none_or(|stream| !stream.dialer.open || !stream.acceptor.open)
     }
 
-    /// Closes the side `from` after what it has sent.
+    /// Closes the end `from` gracefully: data already sent is delivered before the close.
     pub(crate) fn close(&mut self, q: &mut Queue<Event>, dice: &mut Dice, id: StreamId, from: End) {
         let Some(stream) = self.streams.get_mut(&id) else {
             return;
@@ -291,7 +289,8 @@ impl Net {
         );
     }
 
-    /// Where a piece arrives, unless it is held back or lost.
+    /// Handles a segment that reaches its destination. Returns it with the receiving host, or `None` if it is buffered
+    /// or dropped.
     pub(crate) fn arrive(
         &mut self,
         q: &mut Queue<Event>,
@@ -319,7 +318,8 @@ impl Net {
         self.deliver(q, dice, id, to, piece)
     }
 
-    /// The oldest piece that was held back arrives, unless it is held back again.
+    /// Delivers the oldest segment that a partition buffered, unless the link is blocked again or the receiver is
+    /// powered off.
     pub(crate) fn release(
         &mut self,
         q: &mut Queue<Event>,
@@ -350,7 +350,7 @@ impl Net {
         let side = stream.side(to);
         let host = side.host;
         if !side.open {
-            // A reset answers, when there is somebody to hear it.
+            // Answer data sent to a closed end with a reset, if the sender's end is still open.
             if from_open && matches!(piece, Piece::Data(_)) && side.mute_until <= q.now() {
                 self.transmit(q, dice, id, to.other(), Piece::Fin);
             } else if !from_open {
@@ -367,7 +367,7 @@ impl Net {
         Some((host, piece))
     }
 
-    /// A process of `host` died: its ends close, one by one.
+    /// Closes all streams of `host` after its process died, and drops its queued election messages.
     pub(crate) fn process_died(&mut self, q: &mut Queue<Event>, dice: &mut Dice, host: Host) {
         for (id, end) in self.ends_of(host) {
             self.close(q, dice, id, end);
@@ -375,7 +375,7 @@ impl Net {
         self.forget_mail(host);
     }
 
-    /// A machine lost power: nobody hears of it.
+    /// Powers off `host`. Its streams close without notifying the remote ends.
     pub(crate) fn power_off(&mut self, host: Host) {
         for (id, end) in self.ends_of(host) {
             if let Some(stream) = self.streams.get_mut(&id) {
@@ -407,7 +407,7 @@ impl Net {
         ends
     }
 
-    /// Breaks a stream chosen by the dice: one side hears of it at once, the other later.
+    /// Resets a random stream. One end notices immediately, and the other up to 300 ms later.
     pub(crate) fn cut_one(&mut self, q: &mut Queue<Event>, dice: &mut Dice) {
         let ids: Vec<StreamId> = self.streams.keys().copied().collect();
         let Some(id) = dice.pick(&ids) else { return };
@@ -418,9 +418,9 @@ impl Net {
         self.reset(q, id, first, (0, later));
     }
 
-    // ---- the election port ----
 
-    /// Puts a message into the slot of its receiver.
+    /// Puts an election message into the outbox for its receiver, replacing any unsent one, and schedules a send
+    /// attempt.
     pub(crate) fn post(
         &mut self,
         q: &mut Queue<Event>,
@@ -435,7 +435,8 @@ impl Net {
         }
     }
 
-    /// Sends what is in the slot if `listening` and the way is free; else it stays there.
+    /// Sends the election message in the outbox if the receiver is listening and reachable. Otherwise the message stays
+    /// queued.
     pub(crate) fn pump(
         &mut self,
         q: &mut Queue<Event>,
@@ -454,7 +455,8 @@ impl Net {
         }
     }
 
-    /// A server listens again, or a partition between two healed.
+    /// Simulates a reconnect of the election port after a restart or a healed partition: sends the queued message, or
+    /// sometimes repeats the last one.
     pub(crate) fn mail_reconnect(
         &mut self,
         q: &mut Queue<Event>,

@@ -1,10 +1,9 @@
-//! What clients may observe: the tree as the committed transactions make it, at every zxid.
+//! The test oracle: a multi-version reference model of the data tree, built from the committed transactions.
 //!
-//! This is a second, independent and much simpler tree than the one in the core. It keeps every
-//! version of every node, so that a reply can be compared with the state that it claims to show:
-//! a read carries the zxid of the state it saw, a write the zxid of its own transaction.
+//! It is independent of the core's tree and much simpler. It keeps every version of every node, so that a reply can be
+//! compared with the state at the zxid in its header.
 //!
-//! Left out: who may do what (the workload's ACLs are open to all), TTLs, quotas.
+//! Not modelled: ACL enforcement (the workload's ACLs allow everything), TTLs and quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,10 +12,10 @@ use bytes::Bytes;
 use zk_wire::txn::{CreateKind, Txn, TxnBody};
 use zk_wire::{Acl, SessionId, Stat, Zxid};
 
-/// What a container has as owner.
+/// The sentinel value of `Node::owner` that marks a container node.
 pub(crate) const CONTAINER: SessionId = SessionId(i64::MIN);
 
-/// A node in one of its versions.
+/// One version of a znode in the reference model.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
     pub data: Option<Bytes>,
@@ -28,14 +27,14 @@ pub(crate) struct Node {
     pub version: i32,
     pub acl: Option<Vec<Acl>>,
     pub aversion: i32,
-    /// Creations of children.
+    /// Number of children ever created under this node, which is also the next sequence number.
     pub created: i32,
     pub owner: SessionId,
     pub children: BTreeSet<String>,
 }
 
 impl Node {
-    /// As clients see it.
+    /// Returns the `Stat` that a server must report for this version of the node.
     pub(crate) fn stat(&self) -> Stat {
         let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
         let num_children = count(self.children.len());
@@ -47,7 +46,7 @@ impl Node {
             version: self.version,
             cversion: self.created * 2 - num_children,
             aversion: self.aversion,
-            // A container tells nobody that it is one.
+            // Clients see a container's `ephemeralOwner` as 0.
             ephemeral_owner: if self.owner == CONTAINER {
                 0
             } else {
@@ -60,7 +59,7 @@ impl Node {
     }
 }
 
-/// What a transaction did to a path, for watches.
+/// The effect of a transaction on a path, as reported to watches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
     Created,
@@ -69,7 +68,7 @@ pub(crate) enum Change {
     Children,
 }
 
-/// Parent and name; `None` for the root.
+/// Splits a path into its parent and its last component. Returns `None` for the root.
 pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
     let (parent, name) = path.rsplit_once('/')?;
     if name.is_empty() {
@@ -78,10 +77,10 @@ pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
     Some((if parent.is_empty() { "/" } else { parent }, name))
 }
 
-/// The versions of a node; `None`: it is not there.
+/// The versions of a node in zxid order. `None` marks a deletion.
 type Versions = Vec<(Zxid, Option<Rc<Node>>)>;
 
-/// All versions of the tree.
+/// The reference model of the data tree and sessions, with every past version of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     nodes: BTreeMap<String, Versions>,
@@ -92,13 +91,13 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    /// The state after the last transaction.
+    /// Returns the zxid of the last applied transaction.
     #[cfg(test)]
     pub(crate) fn last(&self) -> Zxid {
         self.last
     }
 
-    /// The node at `path` in the state at `at`.
+    /// Returns the node at `path` as of zxid `at`, if it existed then.
     pub(crate) fn node(&self, path: &str, at: Zxid) -> Option<&Node> {
         let versions = self.nodes.get(path)?;
         let end = versions.partition_point(|(zxid, _)| *zxid <= at);
@@ -106,12 +105,12 @@ impl Oracle {
         node.as_deref()
     }
 
-    /// The node at `path` now.
+    /// Returns the latest version of the node at `path`, if it exists.
     pub(crate) fn now(&self, path: &str) -> Option<&Node> {
         self.node(path, self.last)
     }
 
-    /// Every path that exists now, in order.
+    /// Returns the paths of all nodes that currently exist, in sorted order.
     pub(crate) fn paths(&self) -> Vec<String> {
         let alive = self.nodes.iter();
         alive
@@ -120,17 +119,17 @@ impl Oracle {
             .collect()
     }
 
-    /// Sessions that live now.
+    /// Returns the open sessions with their timeouts in milliseconds.
     pub(crate) fn sessions(&self) -> &BTreeMap<SessionId, i32> {
         &self.sessions
     }
 
-    /// Ephemerals of a session now.
+    /// Returns the paths of the ephemeral nodes that `session` currently owns.
     pub(crate) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &String> {
         self.ephemerals.get(&session).into_iter().flatten()
     }
 
-    /// The first change of `path` behind `after` and up to `through` that one of `kinds` matches.
+    /// Returns the first change to `path` that is one of `kinds`, with a zxid in `(after, through]`.
     pub(crate) fn first_change(
         &self,
         path: &str,
@@ -147,7 +146,7 @@ impl Oracle {
             .copied()
     }
 
-    /// The changes of a path and of what is below it, behind `after` and up to `through`.
+    /// Returns the changes to all paths that have `path` as a string prefix, with a zxid in `(after, through]`.
     pub(crate) fn changes_below(
         &self,
         path: &str,
@@ -167,7 +166,7 @@ impl Oracle {
             })
     }
 
-    /// Whether exactly this change happened in exactly this transaction.
+    /// Whether the transaction `zxid` made the given change to `path`.
     pub(crate) fn changed_at(&self, path: &str, change: Change, zxid: Zxid) -> bool {
         let changes = self.changes.get(path);
         changes.is_some_and(|all| all.contains(&(zxid, change)))
@@ -239,7 +238,7 @@ impl Oracle {
                 }
             }
             TxnBody::Multi(parts) => {
-                // One failed part: none is carried out.
+                // A multi is atomic: if any operation failed, none is applied.
                 if !parts.iter().any(|p| matches!(p, TxnBody::Error { .. })) {
                     for part in parts {
                         self.apply_body(txn, part);
@@ -273,7 +272,7 @@ impl Oracle {
         let Some((parent, name)) = split(path) else {
             return;
         };
-        // The root is not modelled: its children are the server's own business.
+        // The root is not modelled, because the server creates children of its own there.
         if let Some(mut node) = self.now(parent).cloned() {
             node.pzxid = zxid;
             edit(&mut node, name.to_owned());
@@ -287,7 +286,7 @@ impl Oracle {
         changes.push((zxid, change));
     }
 
-    /// A version that no watch tells of.
+    /// Stores a new version of a node without recording a change for watches.
     fn put_version(&mut self, path: &str, zxid: Zxid, node: Option<Node>) {
         let versions = self.nodes.entry(path.to_owned()).or_default();
         let node = node.map(Rc::new);
@@ -305,7 +304,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A transaction of session 1 with the counter as xid.
+    /// Builds a transaction of session 1 in epoch 1, with `counter` as both its zxid counter and its xid.
     pub(crate) fn txn(counter: u32, body: TxnBody) -> Txn {
         Txn {
             header: TxnHeader {

@@ -1,4 +1,5 @@
-//! The sockets of a process: which stream is which connection of the core, and what comes in.
+//! The simulated sockets of a server process: maps network streams to the core's connection ids, and decodes incoming
+//! data into inputs for the core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
@@ -19,32 +20,32 @@ use crate::search::Arrival;
 use crate::server::Server;
 use crate::world::Event;
 
-/// What a stream is to the process.
+/// The kind of connection that a stream carries for a server process, with its decoding state.
 #[derive(Debug)]
 pub(crate) enum Attached {
-    /// A client; the session once its first frame was answered.
+    /// A client connection. `session` is set once the connect request has been answered.
     Client {
         conn: ConnId,
         greeted: bool,
         session: Option<SessionId>,
     },
-    /// A learner that connected to us.
+    /// An incoming connection from a learner.
     Learner { link: LinkId, buf: BytesMut },
-    /// The leader that we connected to.
+    /// An outgoing connection to the leader or an observer master.
     Leader { link: LinkId, intake: Intake },
 }
 
-/// All of them.
+/// The open connections of a server process.
 #[derive(Debug, Default)]
 pub(crate) struct Ports {
     pub streams: BTreeMap<StreamId, Attached>,
     pub conns: BTreeMap<ConnId, StreamId>,
     pub links: BTreeMap<LinkId, StreamId>,
-    /// Streams that have lost bytes.
+    /// Streams on which data was dropped. They deliver no further data.
     pub broken: BTreeSet<StreamId>,
-    /// Links that are being dialed.
+    /// Links to a leader for which a connection attempt is in progress.
     pub dialing: BTreeSet<LinkId>,
-    /// Sessions heard since the last answer to a ping of the leader.
+    /// Sessions whose clients have been active since this server last answered a ping from the leader.
     pub heard: BTreeSet<SessionId>,
     next_conn: u64,
     next_link: u64,
@@ -57,7 +58,7 @@ fn broken(what: &str, why: &impl std::fmt::Display) -> Violation {
     }
 }
 
-/// An attempt to connect to a leader.
+/// A learner's attempt to connect to its leader, which is retried until `until`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Dial {
     pub sid: u8,
@@ -69,7 +70,7 @@ pub(crate) struct Dial {
 }
 
 impl Server {
-    /// A connection was made to us.
+    /// Registers an incoming connection from a client or learner, or closes it if the process is down.
     pub(crate) fn accepted(
         &mut self,
         cx: &mut Context,
@@ -109,7 +110,8 @@ impl Server {
         }
     }
 
-    /// One attempt to reach the leader; the next follows when it fails.
+    /// Tries to connect to the leader or an observer master. On failure, schedules a retry or, after the deadline,
+    /// reports the link as closed.
     pub(crate) fn dial(&mut self, cx: &mut Context, dial: Dial) -> CheckResult {
         let Some(process) = &mut self.process else {
             return Ok(());
@@ -161,7 +163,7 @@ impl Server {
         Ok(())
     }
 
-    /// The leader took our connection.
+    /// Notifies the core that the connection to the leader is established, unless the link was closed in the meantime.
     pub(crate) fn dialed(
         &mut self,
         cx: &mut Context,
@@ -179,7 +181,7 @@ impl Server {
         })
     }
 
-    /// Something came on a stream.
+    /// Handles data or a close arriving on `stream`.
     pub(crate) fn arrive(
         &mut self,
         cx: &mut Context,
@@ -193,7 +195,7 @@ impl Server {
         }
     }
 
-    /// Whether bytes from another server are lost. Once some were, the connection never recovers.
+    /// Whether a one-way port fault drops the data arriving on `stream`. After one drop, the stream never recovers.
     fn loses(&mut self, cx: &mut Context, stream: StreamId) -> bool {
         let Some(ports) = self.process.as_mut().map(|process| &mut process.ports) else {
             return false;
@@ -297,7 +299,8 @@ impl Server {
 
     fn learner_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         loop {
-            // Looked up anew each time: the core may have closed the link meanwhile.
+            // Look the stream up on every iteration, because the core may have closed the link while handling the
+            // previous packet.
             let Some(process) = &mut self.process else {
                 return Ok(());
             };
@@ -312,7 +315,8 @@ impl Server {
                 return Ok(());
             };
             let now_ms = cx.clock_ms(self.sid);
-            // The touches of a renewal, with zxid 0, may be shorter than the session's timeout.
+            // Skip ping replies with zxid 0: lease renewals use them, and may extend a session by less than its full
+            // timeout.
             if let Packet::PingReply { touched, zxid } = &packet
                 && *zxid != Zxid::ZERO
             {

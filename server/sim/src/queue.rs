@@ -1,19 +1,19 @@
-//! Virtual time and the events in it.
+//! The event queue and virtual clock of the discrete-event simulation.
 
 use std::collections::BTreeMap;
 
-/// Microseconds since the start of the run.
+/// Virtual time in microseconds: either a duration, or an instant counted from the start of the run.
 pub(crate) type Us = u64;
 
-/// Where the numbers of events begin; those that go first count down from here.
+/// The initial sequence number of events. Normal events count up from it, and events pushed to the front count down.
 const MIDDLE: u64 = 1 << 62;
 
-/// Events by time; those of one moment come out in the order in which they went in.
+/// A priority queue of events, ordered by virtual time. Events with the same time are FIFO.
 #[derive(Debug)]
 pub(crate) struct Queue<E> {
     now: Us,
     serial: u64,
-    /// Counts down for what goes before everything else of its moment.
+    /// Decreasing sequence number for events that must precede all others with the same time.
     early: u64,
     events: BTreeMap<(Us, u64), E>,
 }
@@ -32,19 +32,19 @@ impl<E> Queue<E> {
         self.now
     }
 
-    /// Puts an event at `at`, or now when that is past.
+    /// Schedules `event` at time `at`, or now if `at` is in the past.
     pub(crate) fn at(&mut self, at: Us, event: E) {
         self.serial += 1;
         self.events.insert((at.max(self.now), self.serial), event);
     }
 
-    /// Puts an event `us` from now.
+    /// Schedules `event` to happen `us` microseconds from now.
     pub(crate) fn after(&mut self, us: Us, event: E) {
         self.at(self.now + us, event);
     }
 
-    /// Puts events now, in this order and before what is due now: they happened earlier, and somebody
-    /// had to wait with them.
+    /// Schedules `events` now, in order and ahead of all other due events. Used for events that were deferred while a
+    /// process was paused.
     pub(crate) fn first(&mut self, events: impl ExactSizeIterator<Item = E>) {
         self.early -= events.len() as u64;
         for (serial, event) in (self.early..).zip(events) {
@@ -57,7 +57,7 @@ impl<E> Queue<E> {
         self.events.retain(|_, event| !is_lost(event));
     }
 
-    /// Takes the next event and moves the clock to it.
+    /// Removes the next event and advances the clock to its time.
     pub(crate) fn pop(&mut self) -> Option<E> {
         let ((at, _), event) = self.events.pop_first()?;
         self.now = at;

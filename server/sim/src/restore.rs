@@ -1,8 +1,9 @@
-//! An ensemble is lost some time after a backup, and a new one begins with that backup.
+//! Simulates disaster recovery: the whole ensemble is lost some time after a backup, and a new one is restored from
+//! that backup.
 //!
-//! The clients of the old ensemble come back with their sessions and with zxids that the backup lacks. A minority of
-//! the servers may still have its old disk, with more of the old history than the backup. Sometimes the restored
-//! ensemble is lost, too, and the same backup is restored again.
+//! Clients reconnect with their old sessions and with zxids that the backup lacks. A minority of the servers may keep
+//! their old disks, which can hold a longer history than the backup. Sometimes the restored ensemble is lost too, and
+//! the same backup is restored again.
 
 use zk_core::Database;
 use zk_core::db::restored_epoch;
@@ -17,10 +18,11 @@ use crate::seed::Parameters;
 use crate::server::WALL_START_MS;
 use crate::world::{Event, World};
 
-/// Until the next attempt when no server serves.
+/// Delay before retrying a backup when no server is serving.
 const RETRY_US: u64 = 50_000;
 
-/// How far the wall clocks advance during a restore, ms. An ensemble has fewer elections than that takes seconds.
+/// Amount by which wall clocks advance during a restore. A restored ensemble derives its first epoch from the clock,
+/// one per second, so this must be more seconds than an ensemble has elections.
 const RESTORE_TAKES_MS: i64 = 3_600_000;
 
 fn failed(detail: String) -> Violation {
@@ -31,14 +33,15 @@ fn failed(detail: String) -> Violation {
 }
 
 impl World {
-    /// The state of some server that serves, which may lag.
+    /// Copies the database of a random serving server, which may lag behind the leader.
     pub(crate) fn take_backup(&mut self) -> Option<Database> {
         let serving: Vec<u8> = self.cx.checks.serving.keys().copied().collect();
         let server = self.servers.get(&self.operation_dice.pick(&serving)?)?;
         Some(server.process.as_ref()?.peer.database().clone())
     }
 
-    /// Turns a backup into a data directory as `quorate restore` does. Returns it with the transactions that were added.
+    /// Builds a data directory from a backup, as `quorate restore` does. Returns it with the transactions that the
+    /// restore added.
     pub(crate) fn restored_disk(&self, backup: &Database) -> Result<(SimFs, Vec<Txn>), Violation> {
         let through = backup.last_applied();
         let epoch = match self.bugs.restore_takes_next_epoch() {
@@ -58,7 +61,7 @@ impl World {
         Ok((fs, txns))
     }
 
-    /// Takes a backup, and plans the loss of the ensemble.
+    /// Takes a backup and schedules the loss and restore of the ensemble.
     pub(crate) fn back_up(&mut self) {
         self.backup = self.take_backup();
         match self.backup {
@@ -70,7 +73,7 @@ impl World {
         }
     }
 
-    /// Ends all servers, and gives a majority of them or more the backup on a new disk.
+    /// Crashes all servers and gives at least a majority of them a new disk with the restored backup.
     pub(crate) fn restore(&mut self) -> CheckResult {
         let Some(backup) = self.backup.take().filter(|_| self.cx.faults) else {
             return Ok(());
@@ -82,7 +85,8 @@ impl World {
             .note(now, "restore", 0, &[], || format!("through {through}"));
         let (disk, txns) = self.restored_disk(&backup)?;
         let end = txns.last().map_or(through, |txn| txn.header.zxid);
-        // A server with the first restored state and nothing else could not tell the second one from it.
+        // A server may not keep a disk that holds exactly the previous restore's state, since it could not tell the two
+        // restores apart.
         let keeps_disk = |sid: &u8| self.cx.checks.durability.end(*sid) != end;
         let mut may_keep: Vec<u8> = self.sids().into_iter().filter(keeps_disk).collect();
 
@@ -90,7 +94,7 @@ impl World {
         for sid in &sids {
             self.crash(*sid, Crash::Power, None);
         }
-        // No vote is in flight for as long as a restore takes.
+        // Drop in-flight election messages, because none would outlast a real restore.
         self.cx
             .q
             .discard(|event| matches!(event, Event::MailArrive { .. }));
@@ -113,7 +117,8 @@ impl World {
             if sids.contains(&server.sid) {
                 server.fs = disk.copy();
                 server.configs = None;
-                // The invariants hear of a disk when its server starts, and others may commit before that.
+                // Record the new disk now. The checker would otherwise learn of it only when this server starts, and
+                // other servers may commit before then.
                 self.cx.checks.durability.synced(server.sid, end);
             }
         }
@@ -126,7 +131,7 @@ impl World {
     }
 }
 
-/// A data directory as `quorate restore` writes it.
+/// Creates a disk with a snapshot of `state` and both epoch files, as `quorate restore` writes them.
 fn disk_with(state: &Database, epoch: Epoch, params: &Parameters) -> Result<SimFs, String> {
     let fs = SimFs::new();
     let mut storage = open_storage(fs.clone(), params)?;

@@ -1,4 +1,4 @@
-//! Runs seeds and tells how they ended.
+//! Runs one or many seeds and reports the results.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,24 +12,24 @@ use crate::queue::Us;
 use crate::seed::RunConfig;
 use crate::world::World;
 
-/// How a run ended.
+/// The result of one simulation run.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// What must not be and was; `None`: all is well.
+    /// The invariant violation that ended the run, or `None` if the run passed.
     pub violation: Option<Violation>,
-    /// What happened.
+    /// Statistics of the run.
     pub counts: Counts,
-    /// Virtual time, us.
+    /// Simulated duration of the run, in microseconds.
     pub virtual_us: Us,
-    /// Hash of everything that happened, in order.
+    /// Hash of the run's event trace. Runs with the same seed and configuration have the same hash.
     pub trace_hash: u64,
-    /// How long the run took.
+    /// Wall-clock duration of the run.
     pub took: Duration,
 }
 
-/// Runs one seed.
+/// Runs the simulation for the seed in `config`.
 #[must_use]
 pub fn run_seed(config: &RunConfig) -> Report {
     run_world(&mut World::new(config), config.seed)
@@ -37,7 +37,7 @@ pub fn run_seed(config: &RunConfig) -> Report {
 
 pub(crate) fn run_world(world: &mut World, seed: u64) -> Report {
     let start = Instant::now();
-    // A broken assertion in the core is a finding like any other.
+    // Report a panic, such as a failed assertion in the core, as an invariant violation.
     let outcome = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match outcome {
         Ok(ended) => ended.err(),
@@ -62,8 +62,8 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     text.unwrap_or("a panic without a text").to_owned()
 }
 
-/// Runs the seeds from `first` on, `count` of them, on `threads` threads; gives each report to `each`
-/// in the order of completion, until that says `false`.
+/// Runs `count` consecutive seeds, starting at `first`, on `threads` threads. Passes each report to `each` in order of
+/// completion, and stops when `each` returns false.
 pub fn run_many(
     config: &RunConfig,
     first: u64,
@@ -74,7 +74,7 @@ pub fn run_many(
     let next = AtomicU64::new(first);
     let stop = AtomicBool::new(false);
     let end = first.saturating_add(count);
-    // As many reports as threads wait at most.
+    // The channel is bounded, so at most one report per thread is buffered.
     let (send, receive) = mpsc::sync_channel(threads);
     thread::scope(|scope| {
         for _ in 0..threads {

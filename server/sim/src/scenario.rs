@@ -1,5 +1,6 @@
-//! Scenarios of several faults at the right moments, which chance alone would hardly ever bring
-//! together. They ask what may become of requests under way when their server loses its leader.
+//! Scripted combinations of precisely timed faults that random injection would almost never produce.
+//!
+//! They test what happens to in-flight requests when a server loses its leader.
 
 use crate::client::Client;
 use crate::inflict::between;
@@ -8,10 +9,10 @@ use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
-/// How long clients go on looking after what they had asked came late.
+/// Time for which clients keep syncing and reading after their delayed requests have reached the old server.
 const LOOK_US: Us = 300_000;
 
-/// How long a scenario is left alone by other faults.
+/// Time for which random faults are suspended after a scenario starts.
 const SCENARIO_US: Us = 1_400_000;
 
 impl World {
@@ -53,13 +54,13 @@ impl World {
         }
     }
 
-    /// A server is cut off from the others while it has requests of its clients under way, and then
-    /// from its clients, too; they go on elsewhere, or look there what became of it; the leader goes just when the
-    /// server comes back, and what its clients still sent reaches it later, with their farewell.
+    /// Partitions server `sid` from the other servers while it has requests in flight, and then from its clients. The
+    /// clients continue on other servers, or only sync and read there. The leader is replaced just as `sid` rejoins,
+    /// and the clients' delayed requests and connection closes reach `sid` afterwards.
     fn left_behind(&mut self, sid: u8, sids: &[u8]) {
         let dice = &mut self.scenario_dice;
         let looks = dice.percent(65);
-        // Time enough for the clients to go elsewhere first.
+        // Keep the partition long enough for the clients to move to other servers first.
         let away = dice.between(if looks { 750_000 } else { 400_000 }, 1_150_000);
         let lag = dice.between(2_000, 150_000);
         let farewell = away + dice.between(50_000, 500_000);
@@ -81,8 +82,9 @@ impl World {
         self.cx.q.after(goes, Event::LeaderGoes { dies });
     }
 
-    /// A server's network fails so briefly that its leases stay valid. Its clients see resets that it does not see, move
-    /// at once, and check what became of their writes. The leader goes just when the server returns.
+    /// Partitions server `sid` so briefly that its session leases stay valid. Its clients see connection resets that
+    /// the server notices only later, reconnect at once, and sync and read to check their writes. The leader is
+    /// replaced just as `sid` rejoins.
     fn brief_outage(&mut self, sid: u8, leader: u8, sids: &[u8]) {
         let dice = &mut self.scenario_dice;
         let away = dice.between(40_000, 160_000);
@@ -107,8 +109,9 @@ impl World {
         }
     }
 
-    /// A server does not hear its leader any more, which carries out what the server's clients ask
-    /// and much else; then the leader goes, and the next one sends a state in which all of that is.
+    /// Blocks traffic from the leader to server `sid`, while the leader keeps committing the writes that `sid`
+    /// forwards. The leader is then replaced, and its successor synchronizes `sid` to a state that contains those
+    /// writes.
     fn one_way_link(&mut self, sid: u8, leader: u8) {
         let dice = &mut self.scenario_dice;
         let goes = dice.between(350_000, 700_000);
@@ -119,7 +122,7 @@ impl World {
         self.cx.q.after(goes, Event::LeaderGoes { dies });
     }
 
-    /// The clients of a server only look from here on.
+    /// Switches the clients connected to server `at` to sending only syncs and reads.
     pub(crate) fn clients_only_look(&mut self, at: u8) {
         for client in self.clients.values_mut() {
             if client.server() == Some(at) && client.workload.is_free() {
@@ -128,7 +131,7 @@ impl World {
         }
     }
 
-    /// Clients that only looked or were idle do anything again.
+    /// Switches all clients that were idle or only reading back to the random workload.
     pub(crate) fn looked_enough(&mut self) {
         for client in self.clients.values_mut() {
             if matches!(client.workload.mode(), Mode::Look | Mode::Idle) {
@@ -137,7 +140,7 @@ impl World {
         }
     }
 
-    /// Whoever leads by now dies or transfers the leadership.
+    /// Kills the current leader if `dies` is true, and otherwise asks it to transfer its leadership.
     pub(crate) fn leader_goes(&mut self, dies: bool) {
         let Some(sid) = self.leader().filter(|_| self.cx.faults) else {
             return;

@@ -1,14 +1,14 @@
-//! A coverage-guided search over the simulator's choices.
+//! A coverage-guided search over the simulator's random choices.
 //!
-//! A random seed rarely passes through several unlikely situations in a row. The search remembers where a run first
-//! reached each situation, replays the run to just before that point, and continues from there with other random choices.
-//! Situations that few runs reach are continued most often, so it climbs from one rare situation to the next.
+//! A random seed rarely passes through several unlikely situations in a row. The search records where a run first
+//! reached each situation, replays that run to just before that point, and continues with a new random seed. It
+//! branches most often from the situations that few runs reach, and so moves from one rare situation to the next.
 //!
-//! A situation is an arrival, the arrival before it, the state of the receiver, and whether the sender has abandoned the
-//! connection. It names no particular bug.
+//! A situation, the unit of coverage, consists of the type of an incoming message, the type of the previous one, the
+//! receiver's state, and whether the connection is already closed at one end. It is not tailored to any particular bug.
 //!
-//! Exhaustive exploration would need a model without time and storage, and could reach only a few resets and delays.
-//! This search runs the whole simulator with all invariants, and many bugs need both a clock and four or more faults.
+//! Exhaustive model checking would need a model without time and storage, and could cover only a few resets and delays.
+//! Many bugs need both a clock and four or more faults, so this search runs the full simulator with all invariants.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,27 +28,28 @@ use crate::seed::{Dice, RunConfig};
 use crate::server::Server;
 use crate::world::World;
 
-/// Runs whose results are merged together. It is fixed, so that the search does not depend on the number of threads.
+/// Number of runs per batch whose coverage is merged together. Fixed, so that the search does not depend on the number
+/// of threads.
 const GENERATION: u64 = 16;
 
-/// One run in so many starts from a new seed.
+/// One in this many runs starts from a new seed instead of branching off an earlier run.
 const FRESH_ONE_IN: u64 = 4;
 
-/// Events with faults after a branch.
+/// Number of events for which fault injection continues after a branch point.
 const BRANCH_STEPS: u64 = 2_500;
 
-/// A branch begins at most this many events before its situation.
+/// Maximum number of events by which a branch point precedes the situation that it targets.
 const REWIND_MAX: u64 = 60;
 
-/// Situations that are drawn to choose the rarest of them.
+/// Tournament size: the search samples this many situations and branches from the least visited one.
 const TOURNAMENT: usize = 24;
 
-/// The point from which a run continues with other random choices.
+/// A point at which a run switches to a new random seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Branch {
-    /// The number of events before it.
+    /// The number of events processed before the branch point.
     pub step: u64,
-    /// Seeds the choices after it.
+    /// The seed for the random choices after the branch point.
     pub seed: u64,
 }
 
@@ -69,7 +70,7 @@ impl FromStr for Branch {
     }
 }
 
-/// What has arrived at a server.
+/// The type of a message that a server received, as used for coverage.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) enum Arrival {
     Client { is_write: bool },
@@ -85,17 +86,17 @@ impl Arrival {
     }
 }
 
-/// The situations that one run has reached.
+/// The situations (coverage points) that one run has reached.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
-    /// For each, by its hash: the number of events before it was first reached.
+    /// Maps the hash of each situation to the step at which the run first reached it.
     reached: BTreeMap<u64, u64>,
-    /// The last arrival at each server.
+    /// The type of the last message that each server received.
     last: BTreeMap<u8, Arrival>,
 }
 
 impl Server {
-    /// Records the situation in which something arrives on `stream`, if this run is part of a search.
+    /// Records coverage for a message arriving on `stream`, if this run is part of a search.
     pub(crate) fn cover(&self, cx: &mut Context, stream: StreamId, arrival: Arrival) {
         let (Some(coverage), Some(process), true) = (&mut cx.coverage, &self.process, cx.faults)
         else {
@@ -117,8 +118,8 @@ impl Server {
 }
 
 impl World {
-    /// Leaves the course of the seed if a branch is due: with new random choices, new faults of connections, and perhaps
-    /// a fault at once.
+    /// Reseeds the random number generator if a branch point is due. May also draw new connection fault rates and
+    /// inject a fault immediately.
     pub(crate) fn take_branch(&mut self) {
         let step = self.cx.checks.counts.steps;
         let Some(branch) = self.branches.pop_if(|branch| branch.step <= step) else {
@@ -137,17 +138,17 @@ impl World {
     }
 }
 
-/// A run: a seed, and the branches that it takes.
+/// A reproducible run: a configuration with its seed, and the branch points that the run takes.
 #[derive(Debug, Clone)]
 pub struct Path {
-    /// The seed, and the number of events with faults.
+    /// The configuration of the run, including its initial seed.
     pub config: RunConfig,
-    /// In the order of their steps.
+    /// The branch points, ordered by step.
     pub branches: Vec<Branch>,
 }
 
 impl Path {
-    /// Runs it.
+    /// Runs the simulation along this path.
     #[must_use]
     pub fn run(&self) -> Report {
         run_world(&mut self.world(), self.config.seed)
@@ -166,7 +167,7 @@ impl Path {
         (report, world.cx.coverage.unwrap_or_default())
     }
 
-    /// The same up to `step`, with other choices from there on.
+    /// Returns a path that is identical up to `step` and continues from there with `seed`.
     fn branch_off(&self, step: u64, seed: u64) -> Self {
         let earlier = self.branches.iter().filter(|branch| branch.step < step);
         Self {
@@ -179,23 +180,23 @@ impl Path {
     }
 }
 
-/// A situation, and the shortest known way to it.
+/// A coverage point, with the shortest known path that reaches it.
 #[derive(Debug)]
 struct Situation {
     path: Path,
     step: u64,
-    /// Runs that reached it, and branches that were taken from it.
+    /// Number of runs that reached this situation, plus the number of branches taken from it.
     visits: u64,
 }
 
-/// How a search ended.
+/// The result of a coverage-guided search.
 #[derive(Debug)]
 pub struct Searched {
-    /// Runs until the end, or until the violation.
+    /// Number of runs performed, up to and including the first violation.
     pub runs: u64,
-    /// Different situations that they reached.
+    /// Number of distinct situations (coverage points) reached.
     pub situations: usize,
-    /// The first run with a violation.
+    /// The first run that violated an invariant, if any.
     pub found: Option<(Path, Report)>,
 }
 
@@ -233,7 +234,7 @@ impl Search {
     }
 
     fn merge(&mut self, path: &Path, coverage: Coverage) {
-        // The part before the last branch is a replay.
+        // Skip situations reached before the last branch point, because that part only replays an earlier run.
         let new_from = path.branches.last().map_or(0, |branch| branch.step);
         for (hash, step) in coverage
             .reached
@@ -258,7 +259,7 @@ impl Search {
     }
 }
 
-/// Runs `paths` on `threads` threads, and returns the results in their order.
+/// Runs `paths` on `threads` threads and returns the results in the order of `paths`.
 fn run_all(paths: &[Path], threads: usize) -> Vec<(Report, Coverage)> {
     thread::scope(|scope| {
         let run = |part: &[Path]| part.iter().map(Path::run_with_coverage).collect::<Vec<_>>();
@@ -271,11 +272,12 @@ fn run_all(paths: &[Path], threads: usize) -> Vec<(Report, Coverage)> {
     })
 }
 
-/// Searches with at most `runs` runs, from the seed of `config` on. The result depends on nothing else.
+/// Runs a coverage-guided search of at most `runs` runs, starting from the seed in `config`. The result is
+/// deterministic and independent of `threads`.
 #[must_use]
 pub fn search(config: &RunConfig, runs: u64, threads: usize) -> Searched {
     let mut search = Search {
-        // Drills promise that nothing else happens.
+        // Disable drills: their time limits assume that no other fault occurs, and branches inject faults.
         config: RunConfig {
             drills: Some(false),
             ..*config

@@ -1,7 +1,7 @@
-//! Everything random of a run, drawn from one `u64`, and the parameters that follow from it.
+//! The seeded random number generator, and the parameters of a run that are drawn from its seed.
 //!
-//! ChaCha is used because its stream is the same on every platform and in every version: a seed
-//! that was written down once replays the same run.
+//! The generator is ChaCha, whose output is stable across platforms and versions, so a recorded seed replays the same
+//! run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use zk_core::Bugs;
 
 use crate::link_faults::LinkFaults;
 
-/// The only source of chance in a run.
+/// A seeded random number generator. All randomness in a run comes from instances of this type.
 #[derive(Debug)]
 pub(crate) struct Dice(ChaCha8Rng);
 
@@ -20,193 +20,197 @@ impl Dice {
         Self(ChaCha8Rng::seed_from_u64(seed))
     }
 
-    /// A number in `low..=high`.
+    /// Returns a uniformly distributed number in `low..=high`.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         debug_assert!(low <= high, "{low}..={high}");
         low + self.0.next_u64() % (high - low + 1)
     }
 
-    /// A number in `low..=high`, in which each doubling is equally likely.
+    /// Returns an approximately log-uniform number in `low..=high`: each doubling is equally likely.
     pub(crate) fn any_scale(&mut self, low: u64, high: u64) -> u64 {
         let from = low << self.between(0, u64::from((high / low).ilog2()));
         self.between(from, high.min(from * 2))
     }
 
-    /// A number in `0..n`; 0 when `n` is 0.
+    /// Returns a random number in `0..n`, or 0 if `n` is 0.
     pub(crate) fn below(&mut self, n: usize) -> usize {
         let n = u64::try_from(n).unwrap_or(u64::MAX).max(1);
         usize::try_from(self.0.next_u64() % n).unwrap_or(0)
     }
 
-    /// True `percent` times in a hundred.
+    /// Returns true with a probability of `percent` in 100.
     pub(crate) fn percent(&mut self, percent: u64) -> bool {
         self.0.next_u64() % 100 < percent
     }
 
-    /// True `n` times in a thousand.
+    /// Returns true with a probability of `n` in 1000.
     pub(crate) fn per_mille(&mut self, n: u64) -> bool {
         self.0.next_u64() % 1000 < n
     }
 
-    /// One of `items`; `None` when there are none.
+    /// Returns a random element of `items`, or `None` if it is empty.
     pub(crate) fn pick<T: Copy>(&mut self, items: &[T]) -> Option<T> {
         items.get(self.below(items.len())).copied()
     }
 }
 
-/// What is done to the ensemble besides the faults.
+/// An administrative operation that is performed on the ensemble while faults are injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Operation {
-    /// Nothing.
+    /// No administrative operation.
     None,
-    /// Votes move to new machines, and back.
+    /// Migrate votes to new machines and back.
     Migration,
-    /// The ensemble is lost, and restored from a backup.
+    /// Destroy the ensemble and restore it from a backup.
     Restore,
-    /// People make mistakes: they restore one member, put back an old copy of a disk, or clone a machine.
+    /// Make administrator mistakes: restore a single member, put back a stale copy of a disk, or clone a machine.
     Mistakes,
 }
 
-/// What the caller asks of a run.
+/// The caller's configuration of a simulation run.
 #[derive(Debug, Clone, Copy)]
 pub struct RunConfig {
-    /// Decides everything else.
+    /// The seed from which all random choices of the run derive.
     pub seed: u64,
-    /// 3 or 5; `None` lets the seed decide.
+    /// Number of voters, 3 or 5; `None` lets the seed decide.
     pub servers: Option<u8>,
-    /// Whether the members change; `None` lets the seed decide.
+    /// Whether to run reconfigurations; `None` lets the seed decide.
     pub reconfigs: Option<bool>,
-    /// Whether there are drills in place of faults; `None` lets the seed decide.
+    /// Whether to run drills (one fault at a time) instead of random faults; `None` lets the seed decide.
     pub drills: Option<bool>,
-    /// Whether there are scripted scenarios of several faults; `None` lets the seed decide.
+    /// Whether to run scripted multi-fault scenarios; `None` lets the seed decide.
     pub scenarios: Option<bool>,
-    /// `None` lets the seed decide.
+    /// The administrative operation to perform; `None` lets the seed decide.
     pub operation: Option<Operation>,
-    /// Events until the faults end.
+    /// Number of events to simulate before fault injection stops.
     pub steps: u64,
-    /// Mistakes to make.
+    /// Known bugs to turn on, to test that the simulator detects them.
     pub bugs: Bugs,
     /// Whether to print every event.
     pub trace: bool,
-    /// Leaves out the checks of durability on a quorum and of established epochs: a broken promise
-    /// must then be found by what follows from it.
+    /// Skips the checks of protocol-internal guarantees, such as quorum durability and established epochs. A violation
+    /// must then be caught through its consequences.
     pub effects_only: bool,
 }
 
-/// Events until the faults end, when nobody says otherwise: some fifteen virtual seconds.
+/// Default number of events before fault injection stops, which is about 15 seconds of virtual time.
 pub const STEPS_DEFAULT: u64 = 15_000;
 
-/// Makes the dice that decide about kinds of sessions other ones than those of the rest.
+/// Seed salt for the separate random stream that decides on session modes and reconfigurations.
 const SESSION_KINDS: u64 = 0x7365_7373_696f_6e73;
 
-/// Stream of whether clients number anew.
+/// Seed salt for the random stream that decides whether clients restart their xids on each connection.
 const NUMBERS: u64 = 0x6e75_6d62_6572_7321;
 
-/// Stream of whether there are drills, and of heartbeats.
+/// Seed salt for the random stream that decides on drills and the heartbeat timeout.
 const DRILLS: u64 = 0x6472_696c_6c73_2121;
 
-/// Stream of migrations and restores.
+/// Seed salt for the random stream of migrations, restores and administrator mistakes.
 const OPERATIONS: u64 = 0x6d69_6772_6174_6521;
 
-/// Stream of whether observers follow followers.
+/// Seed salt for the random stream that decides whether observer masters are enabled.
 const OBSERVER_MASTERS: u64 = 0x6d61_7374_6572_7321;
 
-/// The same for what servers differ in, and for scenarios of several faults.
+/// Seed salt for the random stream of per-server differences, scenarios and drills.
 const SCENARIOS: u64 = 0x7374_6f72_6965_1ad0;
 
-/// The same for faults of single connections, and for how clients behave.
+/// Seed salt for the random stream that decides on connection fault rates and client behavior.
 const LINK_FAULTS: u64 = 0x6c69_6e6b_7320_6c6f;
 
-/// The same for faults of disks.
+/// Seed salt for the random stream of disk loss and corruption.
 const DISK_FAULTS: u64 = 0x6469_736b_7320_6c6f;
 
-/// Ranges of one run. Each seed enables its own subset of the faults (swarm testing), so that rare combinations are not
-/// drowned by the others.
+/// The parameters of one run, drawn from its seed. Each seed enables its own subset of the faults (swarm testing), so
+/// that frequent faults do not mask rare combinations.
 #[derive(Debug, Clone)]
 pub(crate) struct Parameters {
     pub servers: u8,
     pub clients: u8,
     pub tick_ms: u64,
     pub snap_count: u64,
-    /// Client pause between operations, upper bound, us.
+    /// Maximum pause of a client between two requests, in microseconds.
     pub think_us: u64,
-    /// One-way network delay, us.
+    /// Range of the one-way network delay, in microseconds.
     pub delay_us: (u64, u64),
-    /// Duration of a write plus sync, us.
+    /// Range of the duration of a disk write and its sync, in microseconds.
     pub disk_us: (u64, u64),
-    /// Pause between two faults, us.
+    /// Range of the interval between two random faults, in microseconds.
     pub fault_gap_us: (u64, u64),
-    /// Weights of the faults, in the order of [`crate::faults::Fault::ALL`].
+    /// Relative probability of each fault kind, in the order of `Fault::ALL`.
     pub fault_weights: Vec<u64>,
     pub link_faults: LinkFaults,
-    /// Requests after a reconnect with which a client only checks what became of its writes.
+    /// Number of requests after a reconnect that only sync or read, as a client does to learn the outcome of its
+    /// writes.
     pub looks_after_reconnect: u32,
-    /// The share of requests that only sync or read, beyond those of the usual mix, percent.
+    /// Percentage of requests that are forced to be a sync or read, on top of those in the normal mix.
     pub look_percent: u64,
-    /// Whether the members change.
+    /// Whether a client issues random reconfigurations.
     pub reconfigs: bool,
-    /// Servers that are no members at first.
+    /// Number of extra machines that are not members initially.
     pub spares: u8,
-    /// Whether the first leader gives the config a version.
+    /// Whether the first leader assigns a version to the initial config.
     pub first_version: bool,
-    /// Whether sessions begin as local ones.
+    /// Whether new sessions start as local sessions.
     pub local_sessions: bool,
-    /// Whether clients number their requests anew with each connection.
+    /// Whether clients restart their xids at 1 on each new connection.
     pub numbers_anew: bool,
-    /// Counter at which a new epoch begins in place.
+    /// The zxid counter at which the leader starts a new epoch.
     pub roll_over_at: u32,
-    /// How long connections are held without a leader, ms; 0: not at all.
+    /// Maximum time for which client connections stay suspended while there is no leader. 0 disables suspension.
     pub hold_ms: u64,
-    /// Whether servers serve reads without a quorum, and clients ask for that.
+    /// Whether read-only mode is enabled on servers and accepted by clients.
     pub read_only: bool,
-    /// Applied transactions that are kept in memory.
+    /// Number of applied transactions that a server keeps in memory for synchronizing learners.
     pub history_len: usize,
-    /// Whether disks are emptied and damaged; then no empty disk is trusted without a word.
+    /// Whether disks get wiped and corrupted. If so, an empty data directory counts as data loss unless it has an
+    /// `initialize` file.
     pub disk_faults: bool,
-    /// Servers that observe from the beginning.
+    /// Number of observers in the initial config.
     pub observers: u8,
-    /// Whether observers follow followers.
+    /// Whether observers connect to followers (observer masters) instead of the leader.
     pub observer_masters: bool,
-    /// ms that pass in a second by the clock of a server, where it is not 1,000.
+    /// For each server with clock drift, the milliseconds that its clock advances per simulated second.
     pub clock_rates: BTreeMap<u8, u64>,
-    /// Servers without our extensions, like Apache's.
+    /// Servers that run without Quorate's protocol extensions, to mimic Apache servers.
     pub without_transfer: BTreeSet<u8>,
-    /// Whether servers lose their clients to others and come back as the leader goes.
+    /// Whether the run includes the scripted multi-fault scenarios of `scenario.rs`.
     pub scenarios: bool,
-    /// Whether clients set ACLs, use containers, and watch for good.
+    /// Whether clients also use ACLs, container nodes and persistent watches.
     pub wide_workload: bool,
-    /// Whether clients write large values and many ephemerals at once.
+    /// Whether clients write large values and create many ephemeral nodes in one multi.
     pub heavy_workload: bool,
-    /// Bytes that may wait for a disk.
+    /// Maximum bytes of transactions that may be queued for a server's disk.
     pub disk_backlog_bytes: u64,
-    /// `initLimit` and `syncLimit`, ticks.
+    /// `initLimit` and `syncLimit`, in ticks.
     pub limits: (u64, u64),
-    /// Silence between servers; 0: no heartbeats.
+    /// Timeout of the heartbeats between servers. 0 disables heartbeats.
     pub heartbeat_timeout_ms: u64,
-    /// Whether there are drills in place of faults.
+    /// Whether the run has drills (one fault at a time) instead of random faults.
     pub drills: bool,
-    /// Whether learners get what the log has; else a snapshot where memory lacks something.
+    /// Whether leaders send DIFFs from the on-disk log. If not, a learner that is behind the in-memory history gets a
+    /// snapshot.
     pub log_diffs: bool,
     pub operation: Operation,
 }
 
 impl Parameters {
-    /// Dice that decide about faults of disks, and about nothing else.
+    /// Creates the separate random number generator for disk loss and corruption.
     pub(crate) fn disk_dice(seed: u64) -> Dice {
         Dice::new(seed ^ DISK_FAULTS)
     }
 
-    /// Dice that decide about scenarios of several faults, and about nothing else.
+    /// Creates the separate random number generator for scenarios and drills.
     pub(crate) fn scenario_dice(seed: u64) -> Dice {
         Dice::new(seed ^ SCENARIOS)
     }
 
-    /// Dice that decide about migrations and restores, and about nothing else.
+    /// Creates the separate random number generator for migrations, restores and administrator mistakes.
     pub(crate) fn operation_dice(seed: u64) -> Dice {
         Dice::new(seed ^ OPERATIONS)
     }
 
-    /// Adds drills, a migration or a restore, if the caller or the seed asks for one. The members are static then.
+    /// Adjusts the parameters for drills or an administrative operation, if the caller or the seed selects one. Such
+    /// runs have no reconfigurations.
     fn with_operation(self, config: &RunConfig) -> Self {
         if self.drills {
             return self.calm();
@@ -215,7 +219,7 @@ impl Parameters {
         let is_free = config.reconfigs != Some(true);
         let bugs = config.bugs;
         let drawn = match dice.below(100) {
-            // Only a migration can show these, and few do.
+            // Force a migration for these bugs: only a migration can expose them, and few migrations do.
             _ if bugs.vote_moves_without_barrier() || bugs.vote_returns_without_barrier() => {
                 Operation::Migration
             }
@@ -248,8 +252,9 @@ impl Parameters {
         }
     }
 
-    /// Static members with our extensions, and a spare machine for a clone. No epoch ends by itself, because a clone or
-    /// an old copy is harmless only while the leader stays.
+    /// Adjusts the parameters for administrator mistakes: static membership, no Apache-like servers, and a spare
+    /// machine for a clone. Epoch rollover and the disk backlog limit are off, because a clone or stale disk is
+    /// harmless only while the leader stays.
     fn for_mistakes(self) -> Self {
         Self {
             operation: Operation::Mistakes,
@@ -265,17 +270,17 @@ impl Parameters {
         }
     }
 
-    /// All machines, members or not.
+    /// Returns the number of server machines: voters, observers and spares.
     pub(crate) fn all_servers(&self) -> u8 {
         self.servers + self.observers + self.spares
     }
 
-    /// Some servers of the first `all` that differ from the others.
+    /// Picks each server in `1..=all` with a probability of `percent` in 100.
     fn some_servers(dice: &mut Dice, all: u8, percent: u64) -> BTreeSet<u8> {
         (1..=all).filter(|_| dice.percent(percent)).collect()
     }
 
-    /// Of an ensemble that is well, with the limits and heartbeats that people have.
+    /// Adjusts the parameters for drills: a healthy ensemble with production-like timeouts and heartbeats.
     fn calm(self) -> Self {
         Self {
             delay_us: (100, 3_000),
@@ -288,7 +293,7 @@ impl Parameters {
             roll_over_at: u32::MAX,
             clock_rates: BTreeMap::new(),
             without_transfer: BTreeSet::new(),
-            // A session that only its server knows ends when its time is over, also while the leader is silent.
+            // Disable local sessions, because they can expire even while the leader is unresponsive.
             local_sessions: false,
             reconfigs: false,
             spares: 0,
@@ -300,7 +305,7 @@ impl Parameters {
         }
     }
 
-    /// Whether nothing but drills happens, and after what silence servers miss each other, ms.
+    /// Draws whether the run consists of drills, and the heartbeat timeout in milliseconds.
     fn draw_drills(config: &RunConfig) -> (bool, u64) {
         let mut calm = Dice::new(config.seed ^ DRILLS);
         let is_free = config
@@ -317,7 +322,8 @@ impl Parameters {
             .servers
             .unwrap_or(if dice.percent(70) { 3 } else { 5 });
         let (slow_net, slow_disk) = (dice.percent(20), dice.percent(20));
-        // Chance of its own: what came later does not change what a seed did before.
+        // Use a separate random stream, so that adding these parameters does not change the other draws of existing
+        // seeds.
         let mut kinds = Dice::new(config.seed ^ SESSION_KINDS);
         let (local_sessions, read_only) = (kinds.percent(40), kinds.percent(40));
         let history_len = kinds.pick(&[5, 40, 500]).unwrap_or(500);
@@ -337,14 +343,14 @@ impl Parameters {
         let tells = config.scenarios.unwrap_or(scenarios.percent(40));
         let wide_workload = scenarios.percent(60);
         let log_diffs = !tells || scenarios.percent(50);
-        // Without the log, what memory lacks takes a snapshot.
+        // Without DIFFs from the log, keep the in-memory history short, so that lagging learners need a snapshot.
         let history_len = if log_diffs { history_len } else { 5 };
         let (drills, heartbeat_timeout_ms) = Self::draw_drills(config);
         let gap = dice
             .pick(&[150_000, 400_000, 1_000_000, 2_500_000])
             .unwrap_or(400_000);
         let mut links = Dice::new(config.seed ^ LINK_FAULTS);
-        // A healthy disk must be able to stay below the limit.
+        // The disk backlog limit must be high enough for a healthy disk to stay below it.
         let small_backlog = if slow_disk { 40_000 } else { 2_000 };
         Self {
             servers,
@@ -374,7 +380,8 @@ impl Parameters {
             numbers_anew: Dice::new(config.seed ^ NUMBERS).percent(25),
             read_only,
             history_len,
-            // A disk that is lost costs a vote, which a small ensemble of them may not have to spare.
+            // No disk loss in runs with reconfigurations: it costs a vote, which a shrunken ensemble may be unable to
+            // spare.
             disk_faults: !reconfigs && Self::disk_dice(config.seed).percent(30),
             reconfigs,
             spares: if reconfigs { spares } else { 0 },

@@ -1,8 +1,8 @@
-//! One server: the shipped core on the shipped storage on a simulated disk, and the shell around
-//! them, which does what the real one does with sockets, threads and files.
+//! A simulated server: the production core and storage code on a simulated disk, driven by a shell that stands in for
+//! the sockets and threads of the real server.
 //!
-//! The shell's contract with the core is in `zk_core::io`. A paused server (SIGSTOP) handles nothing;
-//! what comes for it waits, as the kernel would keep it.
+//! `zk_core::io` defines the contract between shell and core. A paused server (SIGSTOP) handles no events; they are
+//! buffered until it resumes, as the kernel would buffer its input.
 
 use std::collections::VecDeque;
 
@@ -29,47 +29,48 @@ use crate::seed::Operation;
 use crate::snapshots::Snapshots;
 use crate::world::Event;
 
-/// The wall clock at the start of a run, ms since the Unix epoch.
+/// The wall-clock time at the start of a run, in milliseconds since the Unix epoch.
 pub(crate) const WALL_START_MS: i64 = 1_800_000_000_000;
 
-/// The longest transaction. Every request fits, but not the list of ephemerals of a heavy client.
+/// Maximum transaction size. Every workload request fits, but a `closeSession` that lists all ephemeral nodes of a
+/// heavy client may not.
 const TXN_BYTES: u64 = 150_000;
 
-/// The process of a server.
+/// The in-memory state of a running server process, which is lost in a crash.
 pub(crate) struct Process {
     pub peer: Peer,
     pub storage: Storage<SimFs>,
     pub disk: DiskQueue,
     pub ports: Ports,
     pub snapshots: Snapshots,
-    /// Large reads that have not ended.
+    /// Large reads that the core has handed off and that have not completed yet.
     pub reads: VecDeque<Box<zk_core::LargeRead>>,
     bugs: zk_core::Bugs,
-    /// When a tick is scheduled.
+    /// The time of the earliest scheduled `Tick` event, if any.
     tick_at: Option<Us>,
 }
 
-/// A machine with a disk, and a process on it when it runs.
+/// A simulated server machine: its disk, its clocks and, while it is up, its process.
 pub(crate) struct Server {
     pub sid: u8,
     pub fs: SimFs,
     pub process: Option<Box<Process>>,
-    /// Counts the starts: what was meant for an earlier process is void.
+    /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
     pub paused: bool,
-    /// It must not start: its id has another machine, or none.
+    /// Whether the machine was shut down on purpose, as in a migration, and must not restart.
     pub is_stopped: bool,
     held: VecDeque<Event>,
-    /// The configs on the disk; none: those of the file that it was set up with.
+    /// The membership configs stored on disk; `None` while the server still uses its initial config file.
     pub configs: Option<Configs>,
-    /// This machine's monotonic clock ahead of the world's, ms.
+    /// Offset of this machine's monotonic clock from simulation time.
     mono_offset_ms: u64,
-    /// This machine's wall clock ahead of the world's, ms.
+    /// Offset of this machine's wall clock from the simulation's wall clock.
     pub wall_offset_ms: i64,
 }
 
-/// What the file of a server says before anything was reconfigured: the first voters and observers,
-/// and in that of one that is to join later, those who are to join, too.
+/// Returns the membership in the initial config file of server `sid`: the initial voters and observers. In runs with
+/// reconfigurations, a spare's file also lists all spares.
 fn membership(cx: &Context, sid: u8) -> Membership {
     let voters = cx.params.servers;
     let first = voters + cx.params.observers;
@@ -129,7 +130,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             len: cx.params.history_len,
             ..HistoryLimits::default()
         },
-        // As a clock would: never the same at two starts.
+        // Differs at every start, like a seed taken from the clock.
         seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
         auth: AuthSettings {
             skip_acl: cx.params.reconfigs,
@@ -195,7 +196,8 @@ impl Server {
         }
     }
 
-    /// Starts the process: recovers what the disk has and begins to look for a leader.
+    /// Starts the process: recovers its state from disk and begins leader election. Does nothing if it is running or
+    /// was shut down on purpose.
     pub(crate) fn start(&mut self, cx: &mut Context, bugs: zk_core::Bugs) -> CheckResult {
         if self.process.is_some() || self.is_stopped {
             return Ok(());
@@ -223,7 +225,8 @@ impl Server {
         let checks = &mut cx.checks;
         checks.epochs.accepted(self.sid, accepted)?;
         checks.epochs.current(self.sid, current)?;
-        // A backup that was restored by mistake is no part of the history.
+        // The transactions added by a mistaken single-member restore are not in the ensemble's history, so skip the
+        // recovery checks.
         if checks.replaced_disks.contains(&self.sid)
             && checks.history.txn(checks.history.real(end)).is_none()
         {
@@ -264,10 +267,10 @@ impl Server {
         self.run(cx, |peer, now, out| peer.start(now, out))
     }
 
-    /// Ends the process. With the power goes what the disk did not have.
+    /// Kills the process. A power loss also loses or tears unsynced data.
     pub(crate) fn crash(&mut self, cx: &mut Context, crash: Crash) {
         let Some(process) = self.process.take() else {
-            // The page cache outlived the process, and goes now.
+            // The process is already dead, but a power loss still discards its unsynced writes in the page cache.
             if crash == Crash::Power {
                 cx.net.power_off(self.host());
                 self.fs.lose_power(&mut cx.dice);
@@ -304,14 +307,14 @@ impl Server {
         }
     }
 
-    /// Continues after a pause with everything that came in the meantime.
+    /// Resumes a paused process and requeues the events that were deferred during the pause.
     pub(crate) fn resume(&mut self, cx: &mut Context) {
         if std::mem::take(&mut self.paused) {
             cx.q.first(std::mem::take(&mut self.held).into_iter());
         }
     }
 
-    /// Keeps an event back while the process is paused.
+    /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.
     pub(crate) fn hold(&mut self, event: Event) -> Option<Event> {
         if self.paused {
             self.held.push_back(event);
@@ -320,12 +323,12 @@ impl Server {
         Some(event)
     }
 
-    /// Whether the process of this number is still there.
+    /// Whether the process with the given incarnation number is still running.
     pub(crate) fn is(&self, incarnation: u64) -> bool {
         self.incarnation == incarnation && self.process.is_some()
     }
 
-    /// Something happens to the process; tells whether that was its end.
+    /// Handles an event addressed to this server. Returns the kind of crash if the server hit a crash point.
     pub(crate) fn happens(
         &mut self,
         cx: &mut Context,
@@ -399,7 +402,7 @@ impl Server {
         Ok(None)
     }
 
-    /// Lets the core do something and carries out what it wants.
+    /// Runs one turn of the core: calls `act` on it, executes its outputs, and schedules the next disk batch and tick.
     pub(crate) fn run(
         &mut self,
         cx: &mut Context,
@@ -432,7 +435,7 @@ impl Server {
         Ok(())
     }
 
-    /// A scheduled tick.
+    /// Handles a timer event, and ticks the core if its deadline has passed.
     pub(crate) fn tick(&mut self, cx: &mut Context) -> CheckResult {
         let due = {
             let offset = self.mono_offset_ms;
@@ -451,7 +454,7 @@ impl Server {
         })
     }
 
-    /// A message came on the election port.
+    /// Decodes an election message and passes it to the core.
     pub(crate) fn mail(&mut self, cx: &mut Context, from: u8, message: Bytes) -> CheckResult {
         let notification =
             zk_wire::election::Notification::decode(message).map_err(|why| Violation {
@@ -467,12 +470,13 @@ impl Server {
 }
 
 impl Process {
-    /// Whether everything that a leader sent is on disk.
+    /// Whether a server that lost data has regained its vote and has the leader's history on disk.
     fn is_in_sync(&self, cx: &Context, sid: u8) -> bool {
         let status = self.peer.status();
         let nothing = !cx.checks.history.is_there_before(status.epoch);
         let has_some = nothing || status.zxid_logged > zk_wire::Zxid::ZERO;
-        // A server cannot tell that its disk was replaced by another one with data.
+        // A server cannot detect that its disk was replaced by one with other data, so in that case require it to be
+        // serving.
         let is_known = status.serving || !cx.checks.replaced_disks.contains(&sid);
         self.disk.is_idle() && status.has_vote && has_some && is_known
     }
@@ -482,7 +486,7 @@ impl Process {
             return;
         };
         let at = cx.when_clock_shows(sid, deadline.as_ms().saturating_sub(offset_ms));
-        // A deadline that stays in the past must not stop the clock.
+        // Schedule at least 100 us ahead, so that a deadline stuck in the past cannot stop virtual time.
         let at = at.max(cx.q.now() + 100);
         if self.tick_at.is_none_or(|scheduled| at < scheduled) {
             self.tick_at = Some(at);

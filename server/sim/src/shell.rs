@@ -1,4 +1,5 @@
-//! Carries out what the core wants, and shows it to the invariants on the way.
+//! Executes the core's outputs on the simulated network and disk, and reports them to the invariant checkers and the
+//! trace.
 
 use bytes::Bytes;
 use zk_core::status::{PeerEvent, Phase};
@@ -17,10 +18,11 @@ use crate::ports::{Attached, Dial};
 use crate::server::Process;
 use crate::world::Event;
 
-/// How long a server asks one that does not lead (yet), ms: as the shell of the server.
+/// Maximum time for which a learner retries connecting to a server that is not (yet) leading, like the real server's
+/// retry limit.
 const DIAL_MAX_MS: u64 = 1_000;
 
-/// Bytes of a frame that the trace is made of.
+/// Number of leading bytes of each frame or packet that are included in the trace hash.
 const TRACED_BYTES: usize = 64;
 
 fn head(bytes: &[u8]) -> &[u8] {
@@ -140,7 +142,7 @@ impl Process {
         Ok(())
     }
 
-    /// A disk operation is ordered: this is what the log will be.
+    /// Traces a disk operation when the core requests it, and updates the checkers' view of the server's log.
     fn ordered(&mut self, cx: &mut Context, sid: u8, op: &DiskOp) -> CheckResult {
         match op {
             DiskOp::Append { zxid, raw } => {
@@ -207,7 +209,7 @@ impl Process {
         trace(cx, "packet", sid, head(&bytes), || {
             format!("over {link:?}: {packet:?}")
         });
-        // A follower repeats it to its observers.
+        // An observer master relays NEWLEADER to its observers, which is not a claim to leadership.
         let repeats = cx.masters.contains(&sid);
         if let Packet::NewLeader { zxid, .. } = packet
             && !repeats
@@ -218,7 +220,7 @@ impl Process {
         }
         let stream = self.ports.links.get(&link).copied();
         cx.checks.says(sid, packet)?;
-        // Replies to probes and the touches of renewals have no zxid of a transaction.
+        // Check only regular ping replies. Probe replies and lease renewals carry no transaction zxid.
         if let (Packet::PingReply { touched, zxid }, Some(stream)) = (packet, stream)
             && zxid.to_wire() > 0
             && matches!(
@@ -232,7 +234,7 @@ impl Process {
         Ok(())
     }
 
-    /// A learner answers a ping: every session that it heard since the last one is in it.
+    /// Checks that a learner's ping reply reports every open session that was active since the previous reply.
     fn pinged(&mut self, cx: &Context, sid: u8, touched: &[(SessionId, i32)]) -> CheckResult {
         for session in std::mem::take(&mut self.ports.heard) {
             let reported = touched.iter().any(|(id, _)| *id == session);
@@ -245,7 +247,7 @@ impl Process {
         Ok(())
     }
 
-    /// Sends the next piece of a snapshot, and what waits behind the last one.
+    /// Sends the next chunk of a snapshot or, once the snapshot is finished, the bytes queued behind it.
     pub(crate) fn snapshot_piece(
         &mut self,
         cx: &mut Context,
@@ -268,14 +270,14 @@ impl Process {
         }
     }
 
-    /// Sends bytes, behind a snapshot that is still being sent.
+    /// Sends `bytes` on a quorum link, or queues them if a snapshot is still being sent on that link.
     fn send_in_pieces(&mut self, cx: &mut Context, link: LinkId, bytes: Vec<u8>) {
         if let Some(bytes) = self.snapshots.queue(link, bytes) {
             self.send_now(cx, link, bytes);
         }
     }
 
-    /// One packet in twenty comes in two pieces.
+    /// Writes `bytes` to the link's stream. One write in twenty is split in two, to exercise partial reads.
     fn send_now(&mut self, cx: &mut Context, link: LinkId, bytes: Vec<u8>) {
         let Some(stream) = self.ports.links.get(&link).copied() else {
             return;
@@ -319,7 +321,8 @@ impl Process {
             let pause = cx.dice.between(0, 3_000);
             cx.q.after(pause, Event::Blackout);
         }
-        // The invariants on the client's side need to know whether this server is up to date, and when it sent.
+        // Prepend a simulator-only header for the client-side checks: whether this server serves in the newest epoch,
+        // and the send time.
         let mut bytes = vec![u8::from(cx.checks.is_current(sid))];
         bytes.extend_from_slice(&cx.q.now().to_le_bytes());
         bytes.extend_from_slice(frame);
@@ -328,7 +331,7 @@ impl Process {
             .send(&mut cx.q, &mut cx.dice, stream, End::Acceptor, bytes);
     }
 
-    /// The first frame to a client names its session.
+    /// Records the session id and timeout if `frame` is a successful connect response.
     fn note_session(&mut self, cx: &mut Context, sid: u8, stream: StreamId, frame: &Bytes) {
         if let Some(Attached::Client { session, .. }) = self.ports.streams.get_mut(&stream)
             && session.is_none()
@@ -338,7 +341,8 @@ impl Process {
             *session = Some(response.session);
             let timeout_ms = u64::try_from(response.timeout_ms).unwrap_or(0);
             cx.checks.local.answered(response.session, timeout_ms);
-            // The response may have waited for a lease, which lets it leave up to a fifth of the timeout after the touch.
+            // Backdate the touch: a connect response can wait for a lease, and so be sent up to a fifth of the timeout
+            // after the session was touched.
             let touched_ms = cx.clock_ms(sid).saturating_sub(timeout_ms / 5);
             cx.checks.expiry.hears(sid, response.session, touched_ms);
         }
@@ -397,7 +401,7 @@ impl Process {
             {
                 Ok(())
             }
-            // The refused server reports it too, and is judged there.
+            // The rejected server reports the duplicate id too, and that report is the one checked.
             PeerEvent::DuplicateRefused { .. } => Ok(()),
             PeerEvent::DuplicateId { .. } if cx.server_id(sid) != sid => Ok(()),
             PeerEvent::Outvoted { .. }
@@ -470,7 +474,7 @@ impl Process {
     }
 }
 
-/// Whether a frame looks like the acknowledgement of the newest write.
+/// Whether `frame` looks like a successful reply to the most recently committed write.
 fn is_write_ack(cx: &Context, frame: &Bytes) -> bool {
     let header = ReplyHeader::decode(&mut Reader::unlimited(frame.clone()));
     header.is_ok_and(|h| {

@@ -1,4 +1,5 @@
-//! Snapshots that are read while the state goes on: by the disk some time later, by a learner piece by piece.
+//! Snapshots that are read lazily while the database keeps changing, either by a background disk write or chunk by
+//! chunk for a learner.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -6,10 +7,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use bytes::Bytes;
 use zk_core::{Bugs, Database, LinkId, SnapshotPieces};
 
-/// Bytes of a piece: trees here are small, and are to be read in several pieces nevertheless.
+/// Chunk size in bytes. Small, so that even the simulator's tiny trees span several chunks.
 const PIECE: usize = 512;
 
-/// The pieces of a state that are still to be read.
+/// An iterator over the remaining chunks of a point-in-time snapshot.
 #[derive(Debug, Clone)]
 pub(crate) struct Frozen(Arc<Mutex<Reading>>);
 
@@ -29,23 +30,24 @@ impl Iterator for Frozen {
     }
 }
 
-/// A snapshot on its way to a learner, and what follows it.
+/// A snapshot being sent to a learner, and the bytes queued behind it.
 #[derive(Debug)]
 struct Stream {
     pieces: Frozen,
     behind: VecDeque<Vec<u8>>,
 }
 
-/// The snapshots that a process has under way.
+/// The snapshots that a server process is currently writing or sending.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     streams: BTreeMap<LinkId, Stream>,
-    /// Those that a mistake could still change, and whether the state changed since they were taken.
+    /// The live snapshots, each with a flag for whether the database has changed since it was taken. Used to inject
+    /// snapshot isolation bugs.
     taken: Vec<(Weak<Mutex<Reading>>, bool)>,
 }
 
 impl Snapshots {
-    /// Freezes a state.
+    /// Takes a point-in-time snapshot of `state`.
     pub(crate) fn freeze(&mut self, state: &Database) -> Frozen {
         let pieces = state.snapshot().in_pieces_of(PIECE);
         let begun = false;
@@ -54,7 +56,8 @@ impl Snapshots {
         Frozen(reading)
     }
 
-    /// The state changed: what was frozen before does not, but for mistakes.
+    /// Lets changes to `state` leak into the live snapshots if a snapshot isolation bug is turned on. Otherwise the
+    /// snapshots are unaffected.
     pub(crate) fn state_is(&mut self, state: &Database, bugs: Bugs) {
         self.taken.retain_mut(|(reading, changed)| {
             let Some(reading) = reading.upgrade() else {
@@ -75,13 +78,13 @@ impl Snapshots {
         });
     }
 
-    /// Begins to send a snapshot.
+    /// Starts sending a snapshot on `link`.
     pub(crate) fn send(&mut self, link: LinkId, pieces: Frozen) {
         let behind = VecDeque::new();
         self.streams.insert(link, Stream { pieces, behind });
     }
 
-    /// Gives bytes back that may leave at once; they wait while a snapshot is sent over the same link.
+    /// Queues `bytes` if a snapshot is being sent on `link`. Otherwise returns them to be sent immediately.
     pub(crate) fn queue(&mut self, link: LinkId, bytes: Vec<u8>) -> Option<Vec<u8>> {
         match self.streams.get_mut(&link) {
             Some(stream) => {
@@ -92,7 +95,7 @@ impl Snapshots {
         }
     }
 
-    /// What leaves next over a link, and whether more will come.
+    /// Returns the next buffers to send on `link`, and whether more will follow.
     pub(crate) fn next(&mut self, link: LinkId) -> (Vec<Vec<u8>>, bool) {
         let Some(stream) = self.streams.get_mut(&link) else {
             return (Vec::new(), false);
@@ -104,7 +107,7 @@ impl Snapshots {
         (behind.unwrap_or_default().into(), false)
     }
 
-    /// A link is closed, in the middle of its snapshot perhaps.
+    /// Discards any snapshot that was still being sent on the closed `link`.
     pub(crate) fn closed(&mut self, link: LinkId) {
         self.streams.remove(&link);
     }

@@ -1,8 +1,8 @@
-//! The trace of a run: a hash over everything that happened, and a text when somebody wants it.
+//! The event trace of a run: a running hash of all events, which are optionally also printed.
 
 use crate::queue::Us;
 
-/// FNV-1a, 64 bit: not for security, the same everywhere, and quick on short inputs.
+/// Hashes events with 64-bit FNV-1a, which is not cryptographic but is portable and fast on short inputs.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
@@ -17,7 +17,7 @@ impl Trace {
         }
     }
 
-    /// Notes that something happened.
+    /// Adds an event to the trace hash, and prints it with `text` if printing is enabled.
     pub(crate) fn note(
         &mut self,
         now: Us,

@@ -1,7 +1,7 @@
-//! What clients ask: few nodes and many clients, so that their operations collide.
+//! Generates client requests. All clients share a few nodes, so that their operations conflict.
 //!
-//! Every value is unique (client and xid), every multi touches each path once, and no create goes
-//! below an ephemeral: the invariants rely on it.
+//! The invariants rely on three properties: written values are unique (client id and xid), a multi touches each path at
+//! most once, and no node is created under an ephemeral node.
 
 use std::collections::VecDeque;
 
@@ -13,43 +13,43 @@ use zk_wire::{Acl, Id};
 use crate::queue::Us;
 use crate::seed::Dice;
 
-/// Plain nodes that are created, set and deleted all the time.
+/// Number of persistent nodes (`/w/k0`, `/w/k1`, ...) that clients keep creating, updating and deleting.
 const REGISTERS: u64 = 6;
 
-/// Watched paths per client at most.
+/// Maximum number of watched paths per client.
 const WATCHES_MAX: usize = 12;
 
-/// What a client is for.
+/// The kind of requests that a client currently sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Anything, for as long as it lasts.
+    /// An endless random mix of reads and writes.
     Random,
-    /// The same, but that it only looks.
+    /// Only syncs and reads.
     Look,
-    /// Nothing but pings, for a while.
+    /// Only pings, during a temporary fault. The workload does not count as done.
     Idle,
-    /// Nothing but pings.
+    /// Only pings. The workload counts as done.
     Quiet,
-    /// What it was given, then nothing.
+    /// A fixed list of requests, followed by only pings.
     Script,
 }
 
-/// Source of requests.
+/// The request generator of one client.
 #[derive(Debug)]
 pub(crate) struct Workload {
     mode: Mode,
     script: VecDeque<Request>,
-    /// Nodes to be made first; they are there for good after that.
+    /// Creates of the permanent parent nodes, which are sent before any random request.
     roots: VecDeque<Request>,
-    /// Asks for reconfigurations and nothing else: of so many servers.
+    /// If set, the client sends only reconfigurations, involving this number of servers.
     reconfigs: Option<u8>,
-    /// Whether it sets ACLs, uses containers and watches for good.
+    /// Whether the workload also uses ACLs, container nodes and persistent watches.
     wide: bool,
-    /// The next requests that only sync and read.
+    /// Number of upcoming requests that must be a sync or read.
     pub looks: u32,
-    /// The share of the other requests that do, percent.
+    /// Percentage of requests that are forced to be a sync or read, on top of those in the normal mix.
     pub look_percent: u64,
-    /// Until then some of its requests are large.
+    /// Until this time, the workload includes large requests.
     pub heavy_until: Us,
 }
 
@@ -70,7 +70,7 @@ impl Workload {
         }
     }
 
-    /// Changes the members among `servers`.
+    /// Creates a workload that sends only random reconfigurations of the servers `1..=servers`.
     pub(crate) fn reconfigs(servers: u8) -> Self {
         Self {
             roots: VecDeque::new(),
@@ -108,14 +108,15 @@ impl Workload {
         }
     }
 
-    /// A new session begins; a script goes on where it was.
+    /// Prepares for a new session: a random workload first sends a create of `/w` again, while a script continues where
+    /// it was.
     pub(crate) fn new_session(&mut self) {
         if self.mode == Mode::Random && self.roots.is_empty() && self.reconfigs.is_none() {
             self.roots.push_back(create("/w", 0, "", CreateOp::Create));
         }
     }
 
-    /// The next request; `None` when there is nothing to ask now.
+    /// Returns the next request, or `None` if the client has nothing to send now.
     pub(crate) fn next(
         &mut self,
         dice: &mut Dice,
@@ -150,12 +151,13 @@ impl Workload {
         }
     }
 
-    /// Whether it does anything by chance.
+    /// Whether the client is running the normal random mix, and is not reconfiguring or still creating the parent
+    /// nodes.
     pub(crate) fn is_free(&self) -> bool {
         self.mode == Mode::Random && self.reconfigs.is_none() && self.roots.is_empty()
     }
 
-    /// A request to a server without a quorum; it sets no watch, and changes nothing if all is well.
+    /// Returns a random request without watches for a read-only server, which must reject it if it is a write.
     pub(crate) fn visit(&self, dice: &mut Dice, client: u8, xid: i32) -> Option<Request> {
         (self.mode == Mode::Random && self.reconfigs.is_none())
             .then(|| random(dice, client, xid, false))
@@ -177,7 +179,7 @@ fn create(path: &str, flags: i32, data: &str, op: CreateOp) -> Request {
     Request::Create { create, op }
 }
 
-/// The form of a create that only decides the reply.
+/// Picks `create` or `create2` at random. They differ only in their reply.
 fn either(dice: &mut Dice) -> CreateOp {
     if dice.percent(50) {
         CreateOp::Create2
@@ -214,7 +216,7 @@ fn random(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
         },
         35..=44 => create("/w/q/s-", 2 + one(dice), &value, either(dice)),
         45..=49 => {
-            // Removes an old sequential node; the counter of the parent is about as high.
+            // Delete a sequential node. The range roughly matches the sequence numbers that a run reaches.
             let path = format!("/w/q/s-{:010}", dice.between(0, 120));
             Request::Delete { path, version: -1 }
         }
@@ -245,7 +247,8 @@ fn random(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     }
 }
 
-/// Requests that the scheduler defers: a large value, many ephemerals with long names, and the listing of those.
+/// Returns an expensive request that the server's scheduler defers: a large write, a multi of many ephemeral nodes with
+/// long names, or a listing of those nodes.
 fn heavy(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     match dice.between(0, 9) {
         0..=1 => Request::SetData {
@@ -271,7 +274,7 @@ fn heavy(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     }
 }
 
-/// What the wide workload has beside the rest.
+/// Returns a random request that uses ACLs, container nodes or persistent watches.
 fn wide(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     let path = format!("/w/k{}", dice.between(0, REGISTERS - 1));
     let container = format!("/w/c{}", one(dice));
@@ -304,7 +307,7 @@ fn wide(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
             path: container,
             watch: may_watch && dice.percent(30),
         },
-        // One path has one kind of lasting watch.
+        // Use each path with only one `addWatch` mode, since the checker does not model both on one path.
         85..=89 if may_watch => Request::AddWatch { path, mode: 0 },
         90..=94 if may_watch => Request::AddWatch {
             path: "/w".into(),
@@ -317,7 +320,8 @@ fn wide(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     }
 }
 
-/// A line of a config. Some changes of address mean nothing to a role, some end it.
+/// Returns a random `server.N=` config line. Its ports vary, because some address changes end a server's role and
+/// others do not.
 fn server_line(dice: &mut Dice, sid: u64) -> String {
     let role = if dice.percent(70) {
         "participant"
@@ -329,7 +333,7 @@ fn server_line(dice: &mut Dice, sid: u64) -> String {
     format!("server.{sid}=s{sid}:{quorum}:3888:{role};0.0.0.0:{client}")
 }
 
-/// Any change of members, many of which cannot be made.
+/// Returns a random reconfiguration request. Many of these are invalid and will be rejected.
 fn reconfig(dice: &mut Dice, servers: u8) -> Request {
     let servers = u64::from(servers);
     let mut change = ReconfigRequest {

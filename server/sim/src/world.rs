@@ -1,8 +1,11 @@
-//! A whole ensemble with its clients, one event after the other.
+//! The simulation's main loop, which drives the servers and clients one event at a time.
 //!
-//! A run has four parts: faults; then everything is healed and must recover; then the clients fall
-//! silent and all servers must come to rest in the same state; then the tree is read back from each
-//! server and compared with the history.
+//! A run has four phases:
+//!
+//! 1. Faults are injected while clients run their workload.
+//! 2. All faults are healed, and writes must succeed again.
+//! 3. Clients go idle, and all servers must converge to the same state.
+//! 4. The tree is read back from each server and compared with the committed history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,140 +34,141 @@ use crate::server::Server;
 use crate::trace::Trace;
 use crate::workload::{Mode, Workload};
 
-/// Faults end after this much virtual time even if few events happened.
+/// Maximum virtual duration of the fault phase, even if the configured number of events has not been reached.
 const FAULTS_MAX_US: Us = 60_000_000;
 
-/// How long clients go on after the ensemble recovered, us.
+/// Time for which clients keep running their workload after the ensemble has recovered.
 const CALM_US: Us = 1_500_000;
 
-/// How long it takes until sessions without a client are gone, us: the longest time-out, an
-/// election, and slack for detection.
+/// Time allowed for abandoned sessions to expire: the longest session timeout, an election, and slack for failure
+/// detection.
 const REST_US: Us = 6_000_000;
 
-/// Bound of the last look at each server, us, beside a round trip for each of its requests.
+/// Time limit for the final read-back of the tree, in addition to one round trip per request.
 const LOOK_US: Us = 5_000_000;
 
-/// Something that happens.
+/// An event in the simulation's queue.
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
-    /// Bytes or the end of a stream reach one side.
+    /// Data or a close reaches one end of a stream.
     Arrive {
         stream: StreamId,
         to: End,
         piece: Piece,
     },
-    /// The oldest piece that a partition held back reaches one side.
+    /// The oldest segment that a partition buffered reaches one end of a stream.
     Release { stream: StreamId, to: End },
-    /// The election port of one server tries to send to another.
+    /// Server `from` tries to send its queued election message to server `to`.
     MailPump { from: u8, to: u8 },
-    /// An election message arrives.
+    /// An election message reaches server `to`.
     MailArrive { from: u8, to: u8, message: Bytes },
-    /// A server attempts to reach its leader.
+    /// A learner tries to connect to its leader.
     Dial(Dial),
-    /// It did.
+    /// A learner's connection to its leader is established.
     Dialed {
         sid: u8,
         incarnation: u64,
         link: LinkId,
         stream: StreamId,
     },
-    /// A server takes a connection.
+    /// A server accepts an incoming connection.
     Accepted {
         sid: u8,
         stream: StreamId,
         from: Host,
     },
-    /// A server's timer.
+    /// A server's timer fires.
     Tick { sid: u8, incarnation: u64 },
-    /// A server's disk is done with what it was doing.
+    /// A server's disk completes its current batch of operations.
     DiskEnd { sid: u8, incarnation: u64 },
-    /// A large read has run.
+    /// A large read that a server runs outside of the core completes.
     ReadEnd { sid: u8, incarnation: u64 },
-    /// A snapshot beside the log is due.
+    /// A server writes a background snapshot to disk.
     SnapshotJob { sid: u8, incarnation: u64, job: u64 },
-    /// The next piece of a snapshot leaves for a learner.
+    /// A server sends the next chunk of a snapshot to a learner.
     SnapshotPiece {
         sid: u8,
         incarnation: u64,
         link: LinkId,
     },
-    /// A client's turn.
+    /// A client wakes up to connect, ping or send a request.
     ClientWake { client: u8, wake: u64 },
-    /// A process starts.
+    /// A server process starts or restarts.
     Start { sid: u8 },
-    /// A paused process goes on.
+    /// A paused server process resumes.
     Resume { sid: u8 },
-    /// The next fault is due.
+    /// The next random fault is injected.
     Fault,
-    /// The next fault of a disk is due.
+    /// The disk of a random voter is wiped or corrupted.
     DiskFault,
-    /// The disk of this server is lost.
+    /// The disk of server `sid` is wiped or corrupted.
     DiskFaultOf { sid: u8 },
     /// All machines lose power.
     Blackout,
-    /// The next scenario of several faults is due.
+    /// The next scripted multi-fault scenario starts.
     Scenario,
     /// The next step of the migration is due.
     Migrate,
-    /// A backup is taken.
+    /// A backup of the ensemble is taken.
     BackUp,
-    /// The ensemble is lost, and the backup restored.
+    /// The whole ensemble is lost and restored from the backup.
     Restore,
-    /// The next part of a drill is due.
+    /// The next step of a drill is due.
     Drill(Step),
-    /// The next step of an operator's mistake is due.
+    /// The next step of an administrator mistake is due.
     Mistake(Mistake),
-    /// A partition begins, perhaps with a reset of the connections through it.
+    /// A partition of `links` starts and lasts for `us`. If `resets` is true, the connections across it are reset
+    /// first.
     Cut {
         ways: Vec<(Host, Host)>,
         us: Us,
         resets: bool,
     },
-    /// A partition begins.
+    /// A partition of `links` starts and lasts for `us`.
     Partition { ways: Vec<(Host, Host)>, us: Us },
-    /// The clients of a server only look from here on.
+    /// The clients connected to server `at` switch to sending only syncs and reads.
     Look { at: u8 },
-    /// The clients of a server see their connections reset. The server notices `late_us` later.
+    /// The clients of server `at` see their connections reset. The server notices `late_us` later.
     ResetClients { at: u8, late_us: Us },
-    /// They do anything again.
+    /// Clients that were idle or only reading return to the random workload.
     LookedEnough,
-    /// Whoever leads dies, or transfers the leadership.
+    /// The current leader is killed if `dies` is true, and otherwise asked to transfer its leadership.
     LeaderGoes { dies: bool },
-    /// A partition heals.
+    /// The partition of `links` heals.
     Heal { ways: Vec<(Host, Host)> },
-    /// A disk is as quick as before.
+    /// A slow disk returns to its normal speed.
     QuickDisk { sid: u8 },
-    /// A server is asked to transfer the leadership.
+    /// Server `sid` is asked to transfer its leadership.
     Transfer {
         sid: u8,
         to: Option<u8>,
         patience_ms: u64,
     },
-    /// kill -9 of one server.
+    /// The process of server `sid` is killed with `kill -9`.
     Kill { sid: u8 },
 }
 
-/// The world.
+/// The complete state of one simulation run: servers, clients and active faults.
 pub(crate) struct World {
     pub cx: Context,
     pub(crate) servers: BTreeMap<u8, Server>,
     pub(crate) clients: BTreeMap<u8, Client>,
     pub(crate) bugs: Bugs,
     steps: u64,
-    /// Partitions in force.
+    /// The active partitions, each as a list of blocked directed links.
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
-    /// For scenarios of several faults.
+    /// A separate random number generator for scenarios and drills.
     pub(crate) scenario_dice: Dice,
-    /// Until then a scenario runs, and no other fault happens.
+    /// Random faults are suspended until this time, so that they do not disturb a scenario or an administrator mistake.
     pub(crate) calm_until: Us,
-    /// True while an operator's mistake needs a healthy ensemble, and no fault or scenario begins.
+    /// True while an administrator mistake needs a healthy ensemble. No fault or scenario starts in that time.
     pub(crate) is_quiet: bool,
-    /// The points at which this run leaves the course of its seed, the last one first.
+    /// The remaining branch points of a search run, in reverse order.
     pub(crate) branches: Vec<Branch>,
     pub(crate) operation_dice: Dice,
-    /// The id whose vote is moving.
+    /// The migration's vote move that is in progress, if any.
     pub(crate) vacancy: Option<Vacancy>,
-    /// The backup that is to be restored.
+    /// The backup for the next scheduled restore, if any.
     pub(crate) backup: Option<Database>,
 }
 
@@ -205,7 +209,7 @@ impl World {
         let wide = cx.params.wide_workload;
         let mut clients: BTreeMap<u8, Client> = (1..=cx.params.clients)
             .map(|id| {
-                // The shortest timeout that servers grant is two ticks.
+                // Let client 2 draw session timeouts down to the minimum that servers grant, which is two ticks.
                 let shortest = if id == 2 { 2 * cx.params.tick_ms } else { 400 };
                 let timeout = i32::try_from(cx.dice.any_scale(shortest, 1_600)).unwrap_or(400);
                 let mut workload = Workload::random(wide);
@@ -236,7 +240,7 @@ impl World {
         }
     }
 
-    /// The whole run.
+    /// Runs all phases of the simulation, and stops at the first violation.
     pub(crate) fn run(&mut self) -> CheckResult {
         for sid in self.sids() {
             let pause = self.cx.dice.between(0, 200_000);
@@ -294,7 +298,7 @@ impl World {
         self.look()
     }
 
-    /// The servers that run, or will start again.
+    /// Returns the ids of the servers that are running or will restart.
     pub(crate) fn sids(&self) -> Vec<u8> {
         let servers = self.servers.values().filter(|server| !server.is_stopped);
         servers.map(|server| server.sid).collect()
@@ -308,7 +312,7 @@ impl World {
         Ok(())
     }
 
-    /// The faults are over: all servers run, all ways are free.
+    /// Ends the fault phase: heals all partitions and disks, and resumes or restarts all servers.
     fn heal(&mut self) {
         let now = self.cx.q.now();
         self.cx
@@ -345,13 +349,14 @@ impl World {
         self.cx.checks.liveness.healed(now);
     }
 
-    /// Everybody falls silent, and all servers come to the same state.
+    /// Stops the client workloads and checks that all servers converge to the same state.
     fn rest(&mut self) -> CheckResult {
         for client in self.clients.values_mut() {
             client.workload.set_mode(Mode::Quiet);
         }
         self.pass(REST_US)?;
-        // With a leader like Apache's, pings cause barrier transactions. A client may be creating its session.
+        // Wait for a stable moment: under an Apache-like leader even pings cause barrier transactions, and a client may
+        // be creating a session.
         let end = self.cx.q.now() + RECOVERY_MAX_US;
         while !(self.is_in_sync() && self.check_sessions().is_ok()) && self.cx.q.now() < end {
             self.step()?;
@@ -386,14 +391,14 @@ impl World {
         )
     }
 
-    /// Checks that each live session has a client.
+    /// Checks that every open session belongs to a client.
     fn check_sessions(&self) -> CheckResult {
         let alive: BTreeSet<SessionId> =
             self.clients.values().filter_map(Client::session).collect();
         convergence::check_sessions(&alive, &self.cx.checks.oracle)
     }
 
-    /// Whether all servers serve and have applied the last committed transaction.
+    /// Whether all running servers are serving and have applied the last committed transaction.
     fn is_in_sync(&self) -> bool {
         let history = &self.cx.checks.history;
         let mut processes = self.servers.values().filter_map(|s| s.process.as_ref());
@@ -403,7 +408,7 @@ impl World {
         })
     }
 
-    /// Reads the whole tree back from each server.
+    /// Reads the whole tree back from each server, so that the reply checks compare it with the history.
     fn look(&mut self) -> CheckResult {
         let mut script = vec![Request::Sync {
             path: Some("/w".into()),
@@ -442,7 +447,7 @@ impl World {
         Ok(())
     }
 
-    /// The next event.
+    /// Processes the next event in the queue.
     #[expect(clippy::too_many_lines, reason = "one arm per kind")]
     pub(crate) fn step(&mut self) -> CheckResult {
         self.cx.checks.counts.steps += 1;
@@ -578,7 +583,8 @@ impl World {
         }
     }
 
-    /// Delivers an election message. A clone sends under the id of its original, and both get the replies.
+    /// Delivers an election message. A cloned server sends under the original's id, and messages to that id reach both
+    /// machines.
     fn deliver_mail(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
         let from = self.cx.server_id(from);
         let clone = self.cx.clone.filter(|clone| clone.id == to);
@@ -589,10 +595,11 @@ impl World {
         Ok(())
     }
 
-    /// A piece arrives, or the oldest that was held back.
+    /// Delivers `segment` to one end of a stream or, if it is `None`, the oldest segment that a partition buffered.
     fn arrive(&mut self, stream: StreamId, to: End, piece: Option<Piece>) -> CheckResult {
         let cx = &mut self.cx;
-        // What arrives at a paused process waits in its kernel; it is judged when it is read.
+        // Data for a paused process waits in its kernel. Defer the whole event, so that partitions and closes are
+        // evaluated on resume.
         if let Some(Host::Server(sid)) = cx.net.host(stream, to)
             && let Some(server) = self.servers.get_mut(&sid)
             && server.paused
@@ -624,7 +631,8 @@ impl World {
         }
     }
 
-    /// An event for a process, if it is still the one that was meant.
+    /// Delivers `event` to server `sid`. The event is dropped if it was addressed to an earlier incarnation, and
+    /// deferred if the process is paused.
     fn for_server(&mut self, sid: u8, incarnation: Option<u64>, event: Event) -> CheckResult {
         let Some(server) = self.servers.get_mut(&sid) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What a power loss leaves of a file system.
+//! Tests of the simulated file system: power loss, crash points and sparse files.
 
 use super::*;
 

@@ -1,12 +1,11 @@
-//! Agreement: one history, of which every server's log is a piece.
+//! Agreement: the logs of all servers are consistent with a single history.
 //!
-//! Zab, "integrity" and "total order" (DSN 2011, section 3), in the stronger form that an
-//! implementation with logs has: a zxid is proposed once, with one predecessor and one content, and
-//! what was committed is a chain that only grows at its end. The digest of the tree is a function of
-//! the place in the chain.
+//! This is Zab's "integrity" and "total order" (DSN 2011, section 3), strengthened for an implementation with logs:
+//! each zxid has exactly one content and one predecessor, and the committed transactions form an append-only chain. All
+//! servers have the same tree digest at the same zxid.
 //!
-//! A zxid with the counter 0 names the state with which an epoch begins; it has no transaction and
-//! stands for the last one before it.
+//! A zxid with counter 0 denotes the initial state of an epoch. It has no transaction of its own and is an alias for
+//! the last transaction before that epoch.
 
 use std::collections::BTreeMap;
 
@@ -26,19 +25,19 @@ struct Entry {
     prev: Zxid,
 }
 
-/// Everything that was ever proposed, and which part of it is committed.
+/// All transactions that were ever proposed, and which of them are committed.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     entries: BTreeMap<Zxid, Entry>,
-    /// Last transaction of the history with which an epoch began.
+    /// For each epoch, the last transaction in its leader's initial history.
     bases: BTreeMap<Epoch, Zxid>,
-    /// Committed transactions with their digests, where some server reported one.
+    /// The committed zxids, each with its tree digest once a server has reported one.
     committed: BTreeMap<Zxid, Option<u64>>,
     log_ends: BTreeMap<u8, Zxid>,
 }
 
 impl History {
-    /// The transaction that `zxid` stands for.
+    /// Maps a zxid with counter 0 to the last transaction before its epoch. Other zxids are returned unchanged.
     pub(crate) fn real(&self, zxid: Zxid) -> Zxid {
         if zxid.counter() != 0 {
             return zxid;
@@ -46,7 +45,7 @@ impl History {
         self.bases.get(&zxid.epoch()).copied().unwrap_or(Zxid::ZERO)
     }
 
-    /// The last committed transaction.
+    /// Returns the zxid of the last committed transaction, or zero if there is none.
     pub(crate) fn last_committed(&self) -> Zxid {
         self.committed
             .last_key_value()
@@ -59,7 +58,7 @@ impl History {
         last.map_or(Zxid::ZERO, |(zxid, _)| *zxid)
     }
 
-    /// The same proposals, of which none is committed.
+    /// Returns a history with the same proposals, but with no commits and no per-server log positions.
     pub(crate) fn uncommitted(self) -> Self {
         Self {
             entries: self.entries,
@@ -68,52 +67,52 @@ impl History {
         }
     }
 
-    /// The last one of epochs before this one.
+    /// Returns the last committed zxid of any epoch before `epoch`.
     pub(crate) fn last_committed_before(&self, epoch: Epoch) -> Zxid {
         let earlier = self.committed.range(..Zxid::new(epoch, 0));
         earlier.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid)
     }
 
-    /// Whether anything was committed before an epoch began.
+    /// Whether any transaction of an epoch before `epoch` is committed.
     pub(crate) fn is_there_before(&self, epoch: Epoch) -> bool {
         let first = self.committed.keys().find(|zxid| **zxid > Zxid::ZERO);
         first.is_some_and(|zxid| zxid.epoch() < epoch)
     }
 
-    /// A transaction that was proposed.
+    /// Returns the transaction that was proposed with `zxid`.
     pub(crate) fn txn(&self, zxid: Zxid) -> Option<&Txn> {
         self.entries.get(&zxid).map(|entry| &entry.txn)
     }
 
-    /// The one before it in the history.
+    /// Returns the predecessor of `zxid` in the history.
     pub(crate) fn before(&self, zxid: Zxid) -> Option<Zxid> {
         self.entries.get(&zxid).map(|entry| entry.prev)
     }
 
-    /// Whether it is committed.
+    /// Whether `zxid` is committed. The empty initial state counts as committed.
     pub(crate) fn is_committed(&self, zxid: Zxid) -> bool {
         let zxid = self.real(zxid);
         zxid == Zxid::ZERO || self.committed.contains_key(&zxid)
     }
 
-    /// Where a server's log ends, written or not.
+    /// Returns the last zxid in the log of server `sid`, including appends that are not yet durable.
     pub(crate) fn log_end(&self, sid: u8) -> Zxid {
         self.log_ends.get(&sid).copied().unwrap_or(Zxid::ZERO)
     }
 
-    /// A server's log ends here now: after a restart, a truncation, a snapshot.
+    /// Resets the last zxid in the log of server `sid` after a restart, truncation or snapshot install.
     pub(crate) fn set_log_end(&mut self, sid: u8, zxid: Zxid) {
         let zxid = self.real(zxid);
         self.log_ends.insert(sid, zxid);
     }
 
-    /// The leader of an epoch announces it; its log is what the epoch begins with.
+    /// Records the end of the leader's log as the initial history of `epoch`. Called when the leader sends NEWLEADER.
     pub(crate) fn epoch_begins(&mut self, epoch: Epoch, leader: u8) {
         let base = self.log_end(leader);
         self.bases.entry(epoch).or_insert(base);
     }
 
-    /// Whether the history that ends with `end` has `zxid` in it.
+    /// Whether the chain of transactions that ends at `end` contains `zxid`.
     pub(crate) fn contains(&self, end: Zxid, zxid: Zxid) -> bool {
         let (mut at, zxid) = (self.real(end), self.real(zxid));
         while at > zxid {
@@ -128,7 +127,7 @@ impl History {
         at == zxid
     }
 
-    /// The digest that the tree must have after `zxid`; `None` when nobody reported.
+    /// Returns the expected tree digest after `zxid`, or `None` if it is not known yet.
     pub(crate) fn digest(&self, zxid: Zxid) -> Option<u64> {
         let zxid = self.real(zxid);
         if let Some(Some(digest)) = self.committed.get(&zxid) {
@@ -137,7 +136,8 @@ impl History {
         self.entries.get(&zxid)?.txn.digest
     }
 
-    /// A server appends a proposal to its log.
+    /// Records a proposal appended to the log of server `sid`, and checks its content and predecessor against other
+    /// servers.
     pub(crate) fn appended(&mut self, sid: u8, zxid: Zxid, raw: &Bytes) -> CheckResult {
         let prev = self.log_end(sid);
         ensure(prev < zxid, NAME, || {
@@ -172,8 +172,8 @@ impl History {
         Ok(())
     }
 
-    /// Somebody shows the state at `zxid`: all up to it is committed from now on, and the oracle
-    /// follows.
+    /// Marks all transactions up to `zxid` as committed and applies them to `oracle`. Returns false if `zxid` was
+    /// already committed.
     pub(crate) fn commit(
         &mut self,
         zxid: Zxid,
@@ -205,7 +205,7 @@ impl History {
         Ok(true)
     }
 
-    /// A server has this digest at `zxid`.
+    /// Checks the tree digest that server `sid` has at `zxid` against the expected one, and records it.
     pub(crate) fn digest_is(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
         if let Some(expected) = self.digest(zxid) {
             ensure(expected == digest, NAME, || {
@@ -227,7 +227,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::oracle::tests::{create, txn};
 
-    /// A history of `n` creates in epoch 1, in the log of server 1.
+    /// Builds a history of `n` uncommitted creates in epoch 1, in the log of server 1.
     pub(crate) fn history(n: u32) -> History {
         let mut history = History::default();
         for counter in 1..=n {
@@ -263,7 +263,7 @@ pub(crate) mod tests {
         let z = |counter| Zxid::new(Epoch(1), counter);
         assert_eq!(history.commit(z(3), &mut oracle), Ok(true));
         assert_eq!(oracle.last(), z(3));
-        // Server 2 leads epoch 2 without the third.
+        // Server 2 leads epoch 2 although it lacks the third committed transaction.
         history.set_log_end(2, z(2));
         let mut next = txn(1, create("/x", CreateKind::Persistent));
         next.header.zxid = Zxid::new(Epoch(2), 1);

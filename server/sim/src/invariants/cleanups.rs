@@ -1,7 +1,8 @@
-//! Cleanups: the ensemble deletes nothing on its own but containers that had children and have none.
+//! Container cleanup: the ensemble issues a delete of its own only for a container that once had children and is now
+//! empty.
 //!
-//! Apache ZooKeeper, `ContainerManager`: it looks at a container twice, when it searches and when its
-//! turn comes, so that a child that was created in between keeps it.
+//! Apache ZooKeeper's `ContainerManager` checks a container twice, when it collects candidates and again when the
+//! delete is processed, so a child created in between prevents the delete.
 
 use zk_wire::txn::{Txn, TxnBody};
 use zk_wire::{SessionId, Zxid};
@@ -9,7 +10,7 @@ use zk_wire::{SessionId, Zxid};
 use super::{CheckResult, ensure};
 use crate::oracle::{CONTAINER, Oracle};
 
-/// The next committed transaction; `before` is the one in front of it.
+/// Checks a newly committed transaction, whose predecessor is `before`, for an illegal container cleanup.
 pub(crate) fn committed(txn: &Txn, before: Zxid, oracle: &Oracle) -> CheckResult {
     let TxnBody::Delete { path, .. } = &txn.body else {
         return Ok(());

@@ -1,13 +1,14 @@
-//! Conduct: servers that make no mistake never close a connection because of what the other one said.
+//! No protocol errors (the `conduct` invariant): a correct server never closes a connection because of a packet from
+//! another correct server.
 //!
-//! The network breaks connections, and silence ends them; a packet out of turn does not. ZOOKEEPER-4685
-//! was of this kind: nothing was lost, but learners were turned away again and again.
+//! Connections may end through network faults or timeouts, but never through an unexpected packet. ZOOKEEPER-4685 was
+//! such a bug: no data was lost, but learners were rejected repeatedly.
 
 use super::{CheckResult, ensure};
 
 const NAME: &str = "conduct";
 
-/// What the reasons have in common that blame the other side.
+/// Substrings of the close reasons that indicate a protocol error by the remote server.
 const BLAME: [&str; 8] = [
     " while Expect",
     " while Await",
@@ -19,7 +20,7 @@ const BLAME: [&str; 8] = [
     "undecodable",
 ];
 
-/// A server closes a connection to another one, or leaves its role, for this reason.
+/// Checks that the reason for which server `sid` closed a quorum connection or left its role is not a protocol error.
 pub(crate) fn blames(sid: u8, why: &str) -> CheckResult {
     ensure(!BLAME.iter().any(|blame| why.contains(blame)), NAME, || {
         format!("server {sid} blames another: {why}")

@@ -1,8 +1,8 @@
-//! Configs: they follow one after the other, all servers know the same ones, and only what was
-//! committed is ever in force.
+//! Membership configs: a server activates only committed configs, in increasing version order, and all servers agree on
+//! the members of each version.
 //!
-//! Apache ZooKeeper 3.5, dynamic reconfiguration (USENIX ATC 2012): a config is in force when a quorum
-//! of the old and of the new one has it; what comes after it needs a quorum of the new one alone.
+//! Follows the dynamic reconfiguration of Apache ZooKeeper 3.5 (USENIX ATC 2012): committing a reconfiguration needs a
+//! quorum of both the old and the new config. Later transactions need only a quorum of the new config.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +14,17 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "configs";
 
-/// The configs that were committed, and what the servers think is in force.
+/// Tracks the committed membership configs and the config that is active on each server.
 #[derive(Debug, Default)]
 pub(crate) struct Configs {
-    /// Voters, by the transaction that made them so; the first have none.
+    /// The voter sets, keyed by the zxid of the reconfiguration that introduced them. The initial set has zxid 0.
     voters: BTreeMap<Zxid, BTreeSet<u8>>,
     in_force: BTreeMap<u8, i64>,
     members: BTreeMap<i64, String>,
 }
 
 impl Configs {
-    /// An ensemble of `servers` voters.
+    /// Creates the checker for an ensemble whose initial voters have the ids `1..=servers`.
     pub(crate) fn new(servers: usize) -> Self {
         let first = (1..=servers).filter_map(|sid| u8::try_from(sid).ok());
         Self {
@@ -33,35 +33,35 @@ impl Configs {
         }
     }
 
-    /// A reconfiguration is committed.
+    /// Records a committed reconfiguration.
     pub(crate) fn committed(&mut self, zxid: Zxid, config: &Membership) {
         let voters = config.voters().filter_map(|sid| u8::try_from(sid.0).ok());
         self.voters.insert(zxid, voters.collect());
     }
 
-    /// How many reconfigurations were committed.
+    /// Returns the number of committed reconfigurations.
     pub(crate) fn count(&self) -> u64 {
         self.voters.len() as u64 - 1
     }
 
-    /// Whether these servers are enough for `zxid` to be committed.
+    /// Whether `sids` form a quorum that can commit `zxid`.
     pub(crate) fn is_quorum(&self, zxid: Zxid, sids: &BTreeSet<u8>) -> bool {
         let mut configs = self.voters.range(..=zxid).rev();
         let Some((at, last)) = configs.next() else {
             return false;
         };
         let enough = |voters: &BTreeSet<u8>| voters.intersection(sids).count() * 2 > voters.len();
-        // A reconfiguration itself needs the servers of before as well.
+        // A reconfiguration transaction also needs a quorum of the previous config.
         let before = configs.next().filter(|_| *at == zxid);
         enough(last) && before.is_none_or(|(_, voters)| enough(voters))
     }
 
-    /// A server started with the config that its disk has.
+    /// Records the config version that server `sid` loaded from disk at startup.
     pub(crate) fn started(&mut self, sid: u8, version: i64) {
         self.in_force.insert(sid, version);
     }
 
-    /// A config is in force at a server.
+    /// Checks a config that server `sid` has just activated.
     pub(crate) fn in_force(
         &mut self,
         sid: u8,

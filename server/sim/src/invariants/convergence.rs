@@ -1,7 +1,7 @@
-//! Convergence: left alone, all servers come to the same state, which has every acknowledged write,
-//! and sessions whose clients are gone are gone too, with their ephemerals.
+//! Convergence: once faults and writes stop, all servers reach the same state, which contains every acknowledged write.
+//! Sessions without a client expire, and their ephemeral nodes are deleted.
 //!
-//! Zab, "agreement" at rest.
+//! This is Zab's "agreement" property, checked when the ensemble is quiescent.
 
 use std::collections::BTreeSet;
 
@@ -13,19 +13,20 @@ use crate::oracle::Oracle;
 
 const NAME: &str = "convergence";
 
-/// A server at rest.
+/// The state of one server after the ensemble has become quiescent.
 #[derive(Debug, Clone)]
 pub(crate) struct AtRest {
     pub sid: u8,
     pub serving: bool,
     pub applied: Zxid,
     pub digest: u64,
-    /// Sessions that all should know.
+    /// Number of global sessions that the server knows.
     pub sessions: u64,
     pub digest_mismatches: u64,
 }
 
-/// Compares all servers; `acked` is the newest acknowledged write.
+/// Checks that all servers have applied the full committed history and have equal digests. `acked` is the zxid of the
+/// newest acknowledged write.
 pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> CheckResult {
     let last = history.last_committed();
     for server in servers {
@@ -53,7 +54,7 @@ pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> Check
     })
 }
 
-/// Compares the session table with the clients that are there.
+/// Checks that every open session in the committed history is in `alive`, the sessions that clients still hold.
 pub(crate) fn check_sessions(alive: &BTreeSet<SessionId>, oracle: &Oracle) -> CheckResult {
     for session in oracle.sessions().keys() {
         ensure(alive.contains(session), NAME, || {
@@ -64,7 +65,7 @@ pub(crate) fn check_sessions(alive: &BTreeSet<SessionId>, oracle: &Oracle) -> Ch
     Ok(())
 }
 
-/// Every server knows the sessions that the history has.
+/// Checks that every server has as many open sessions as the committed history.
 pub(crate) fn check_session_tables(servers: &[AtRest], oracle: &Oracle) -> CheckResult {
     let sessions = oracle.sessions().len() as u64;
     for server in servers {

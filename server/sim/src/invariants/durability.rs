@@ -1,8 +1,8 @@
-//! Durability: what is committed is on the disks of a quorum, and a disk gives back what it was
-//! asked to keep.
+//! Durability: every committed transaction is on the disks of a quorum, and recovery returns everything that was
+//! synced.
 //!
-//! Zab, phase 3: a leader commits what a quorum has acknowledged, and a follower acknowledges what
-//! it has written to stable storage.
+//! Zab, phase 3: a leader commits only what a quorum has acknowledged, and a follower acknowledges only what it has
+//! written to stable storage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,63 +14,63 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "durability";
 
-/// What each disk holds for sure.
+/// Tracks how much of each server's log is durable.
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     durable: BTreeMap<u8, Zxid>,
-    /// A cut (TRUNC or a snapshot from the leader) that a crash interrupted or that is under way:
-    /// either state may come back.
+    /// The target zxid of each truncation or snapshot install that is in progress or was interrupted by a crash.
+    /// Recovery may return either the old or the new history.
     cuts: BTreeMap<u8, Zxid>,
-    /// Servers whose disk was emptied or damaged and that have not been synchronized since: what
-    /// they had acknowledged before was there when it counted.
+    /// Servers whose disk was wiped or damaged and that have not synchronized since. They still count towards quorums
+    /// here, because their earlier acknowledgements were valid.
     lost: BTreeSet<u8>,
 }
 
 impl Durability {
-    /// Where the durable log of a server ends.
+    /// Returns the last durable zxid in the log of server `sid`.
     pub(crate) fn end(&self, sid: u8) -> Zxid {
         self.durable.get(&sid).copied().unwrap_or(Zxid::ZERO)
     }
 
-    /// A disk was emptied or damaged.
+    /// Records that the disk of server `sid` was wiped or damaged.
     pub(crate) fn disk_lost(&mut self, sid: u8) {
         self.lost.insert(sid);
     }
 
-    /// What is left of it is not used.
+    /// Drops the durable log position of server `sid`, whose previous data is no longer used.
     pub(crate) fn forget(&mut self, sid: u8) {
         self.durable.remove(&sid);
         self.cuts.remove(&sid);
     }
 
-    /// Two servers exchange their disks.
+    /// Swaps the records of two servers whose disks were swapped.
     pub(crate) fn exchange(&mut self, a: u8, b: u8) {
         super::exchange(&mut self.durable, a, b);
         super::exchange(&mut self.cuts, a, b);
     }
 
-    /// A server is in sync again.
+    /// Records that server `sid` is back in sync after losing data.
     pub(crate) fn found_again(&mut self, sid: u8) {
         self.lost.remove(&sid);
     }
 
-    /// Servers that may have lost what they acknowledged.
+    /// Returns the servers that may have lost transactions that they acknowledged.
     pub(crate) fn lost(&self) -> &BTreeSet<u8> {
         &self.lost
     }
 
-    /// A sync succeeded: the server's log is durable through `zxid`.
+    /// Records that the log of server `sid` is durable up to `zxid`.
     pub(crate) fn synced(&mut self, sid: u8, zxid: Zxid) {
         self.cuts.remove(&sid);
         self.durable.insert(sid, zxid);
     }
 
-    /// The server begins to replace its history by one that ends with `to`.
+    /// Records that server `sid` has started to replace its history with one that ends at `to`.
     pub(crate) fn cutting(&mut self, sid: u8, to: Zxid) {
         self.cuts.insert(sid, to);
     }
 
-    /// `zxid` is committed: a quorum must hold it.
+    /// Checks that the committed transaction `zxid` is durable on a quorum.
     pub(crate) fn committed(
         &self,
         zxid: Zxid,
@@ -89,7 +89,7 @@ impl Durability {
         })
     }
 
-    /// A server found `end` as the last transaction on its disk.
+    /// Checks that server `sid`, whose recovered log ends at `end`, has not lost any durable transaction.
     pub(crate) fn recovered(&mut self, sid: u8, end: Zxid, history: &History) -> CheckResult {
         let end = history.real(end);
         let kept = self.end(sid);

@@ -1,9 +1,8 @@
-//! An empty disk has no vote: a server that may have lost what it acknowledged neither votes nor leads nor
-//! confirms the history of a leader, and acknowledges nothing, until it has a leader's history on
-//! its disk.
+//! A server with an empty or damaged disk has no vote. Until it has stored a leader's history, it must not vote, lead,
+//! confirm a leader's history or acknowledge proposals.
 //!
-//! Each of these promises counts on a disk that remembers.
-//! With a minority of such servers the effects are rare, so the promise itself is checked.
+//! Each of these actions assumes that the server still has everything it acknowledged. A violation rarely causes
+//! visible data loss while only a minority is affected, so the rule is checked directly.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +13,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "empty disks";
 
-/// A server sends an election message; `lost` are those that may have lost something.
+/// Checks that server `sid` casts no vote in notification `n` if it is in `lost`, the servers that may have lost data.
 pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResult {
     let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
     ensure(!votes || !lost.contains(&sid), NAME, || {
@@ -22,14 +21,15 @@ pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResu
     })
 }
 
-/// A server opens its port for learners.
+/// Checks that server `sid`, which opens its quorum port as leader, has not lost data.
 pub(crate) fn leads(sid: u8, lost: &BTreeSet<u8>) -> CheckResult {
     ensure(!lost.contains(&sid), NAME, || {
         format!("server {sid} leads, but may lack what it acknowledged")
     })
 }
 
-/// A server sends a packet to its leader.
+/// Checks that a server that may have lost data sends neither an ACK nor an ACKEPOCH that confirms the leader's
+/// history.
 pub(crate) fn says(sid: u8, packet: &Packet, lost: &BTreeSet<u8>) -> CheckResult {
     let counts = matches!(
         packet,

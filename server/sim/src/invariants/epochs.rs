@@ -1,8 +1,9 @@
-//! Epochs: promises do not go back, and a leader that begins has a quorum that knows its epoch.
+//! Epochs: a server's accepted and current epochs never decrease, and a leader broadcasts only after a quorum has
+//! stored its epoch.
 //!
-//! Zab, phases 1 and 2 (DSN 2011): a follower that acknowledged NEWEPOCH(e) follows no older one,
-//! also after a crash; an epoch is established when a quorum has stored it as its current epoch.
-//! An epoch that is acknowledged but not stored lets a later election prefer a shorter history.
+//! Zab, phases 1 and 2 (DSN 2011): a follower that acknowledged NEWEPOCH(e) never follows an older epoch, even after a
+//! crash. An epoch is established once a quorum has stored it as its current epoch. If an epoch is acknowledged but not
+//! stored, a later election can prefer a shorter history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "epochs";
 
-/// The epoch files of all servers, as far as they are durable.
+/// Tracks the durable `acceptedEpoch` and `currentEpoch` of every server.
 #[derive(Debug, Default)]
 pub(crate) struct Epochs {
     accepted: BTreeMap<u8, Epoch>,
@@ -21,7 +22,7 @@ pub(crate) struct Epochs {
 }
 
 impl Epochs {
-    /// `acceptedEpoch` is durable.
+    /// Records a durable `acceptedEpoch` and checks that it did not decrease.
     pub(crate) fn accepted(&mut self, sid: u8, epoch: Epoch) -> CheckResult {
         let before = self.accepted.insert(sid, epoch).unwrap_or_default();
         ensure(before <= epoch, NAME, || {
@@ -29,7 +30,7 @@ impl Epochs {
         })
     }
 
-    /// `currentEpoch` is durable.
+    /// Records a durable `currentEpoch` and checks that it did not decrease.
     pub(crate) fn current(&mut self, sid: u8, epoch: Epoch) -> CheckResult {
         let before = self.current.insert(sid, epoch).unwrap_or_default();
         ensure(before <= epoch, NAME, || {
@@ -37,25 +38,26 @@ impl Epochs {
         })
     }
 
-    /// Two servers exchange their disks.
+    /// Swaps the epochs of two servers whose disks were swapped.
     pub(crate) fn exchange(&mut self, a: u8, b: u8) {
         super::exchange(&mut self.accepted, a, b);
         super::exchange(&mut self.current, a, b);
     }
 
-    /// The files of a server are gone.
+    /// Drops both epochs of server `sid`, whose disk was wiped or replaced.
     pub(crate) fn forget(&mut self, sid: u8) {
         self.accepted.remove(&sid);
         self.current.remove(&sid);
     }
 
-    /// The history of a server is damaged, from which its current epoch may have followed; its
-    /// promise is a file.
+    /// Drops the current epoch of a server with a damaged history, since that epoch may have been derived from the
+    /// history. The accepted epoch has its own file and is kept.
     pub(crate) fn forget_current(&mut self, sid: u8) {
         self.current.remove(&sid);
     }
 
-    /// A leader begins to broadcast in `epoch`; of those in `lost` it is not known what they knew.
+    /// Checks that a quorum has stored `epoch` when its leader starts to broadcast. Servers in `lost` have lost their
+    /// data and are assumed to have stored it.
     pub(crate) fn established(
         &self,
         epoch: Epoch,

@@ -1,11 +1,10 @@
-//! Exactly once: a request of a client becomes one transaction at most, and only while its session
-//! lives.
+//! Exactly once: a client request produces at most one transaction, and only while its session is open.
 //!
-//! Apache ZooKeeper, `PrepRequestProcessor` and `SessionTrackerImpl`: every write carries the
-//! session and the client's number; nothing of a session comes behind its closeSession.
+//! As in Apache ZooKeeper (`PrepRequestProcessor`, `SessionTrackerImpl`), every write carries its session id and xid,
+//! and no write of a session takes effect after its `closeSession`.
 //!
-//! A client that lost its connection looks with a sync and a read on the next one whether its write
-//! came to be, and asks again if not: what it did not see then must never come to be.
+//! After a connection loss, a client can sync and read to find out whether its write was committed, and retry if not. A
+//! write that was not visible at that sync must therefore never be committed later.
 
 use std::collections::BTreeMap;
 
@@ -16,25 +15,25 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "exactly once";
 
-/// Requests and sessions of the committed history.
+/// Tracks the requests and sessions that appear in the committed history.
 #[derive(Debug, Default)]
 pub(crate) struct ExactlyOnce {
     requests: BTreeMap<(SessionId, Xid), Zxid>,
-    /// The last request of each session that had an effect.
+    /// For each session, the xid of its last request that had an effect.
     newest: BTreeMap<SessionId, Xid>,
     ended: BTreeMap<SessionId, Zxid>,
-    /// The first request on the present connection of a session, and the state that a sync on that
-    /// connection showed.
+    /// For each session, the first xid of the latest connection on which it synced, and the zxid of the first sync
+    /// reply on that connection.
     settled: BTreeMap<SessionId, (Xid, Zxid)>,
     begun: BTreeMap<SessionId, Zxid>,
-    /// Whether a session may write before it begins for all.
+    /// Whether local sessions are enabled, so that a session may write before its `createSession` is committed.
     pub local_sessions: bool,
-    /// Whether the requests of a session have the same numbers again on its next connection.
+    /// Whether clients restart their xids on each connection, so that an xid does not identify a request.
     pub numbers_anew: bool,
 }
 
 impl ExactlyOnce {
-    /// The next committed transaction.
+    /// Checks and records a newly committed transaction.
     pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         if session == SessionId::NONE {
@@ -47,11 +46,11 @@ impl ExactlyOnce {
                     format!("session {session} begins at {first} and again at {zxid}")
                 });
             }
-            // The failure of a request that came too late is no effect of the session.
+            // Error transactions have no effect, so they may follow the close of their session.
             body if is_fruitless(body) => {}
             TxnBody::Error { .. } => {}
-            // Nor is a second end, through a server where an earlier request for it waited: Apache
-            // does not ask whether the session lives, either.
+            // A duplicate `closeSession` is allowed: an earlier request may have been queued on another server. Apache
+            // does not check that the session is open either.
             TxnBody::CloseSession { .. } if self.ended.contains_key(&session) => return Ok(()),
             TxnBody::CloseSession { .. }
             | TxnBody::Create(_)
@@ -71,7 +70,7 @@ impl ExactlyOnce {
         if matches!(txn.body, TxnBody::CloseSession { .. }) {
             self.ended.insert(session, zxid);
         }
-        // The ensemble's own requests of a session, its expiry, have no number.
+        // Transactions that the ensemble issues for a session, such as its expiry, have no client xid.
         if xid.0 > 0 && !self.numbers_anew {
             self.in_order(txn)?;
             self.not_given_up(txn)?;
@@ -83,11 +82,10 @@ impl ExactlyOnce {
         Ok(())
     }
 
-    /// A client's requests have their effects in the order in which it asked for them, wherever it
-    /// was connected.
+    /// Checks that a session's requests take effect in xid order, even across connections.
     fn in_order(&mut self, txn: &Txn) -> CheckResult {
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
-        // Whoever asks for the end gets it, from wherever: as in Apache, no owner is asked.
+        // As in Apache, `closeSession` is accepted from any server without an owner check, so it may be out of order.
         if is_fruitless(&txn.body) || closes {
             return Ok(());
         }
@@ -98,7 +96,7 @@ impl ExactlyOnce {
         })
     }
 
-    /// A sync is answered on a connection whose first request is `first`.
+    /// Records a sync reply at `zxid` on the session's connection whose first xid is `first`.
     pub(crate) fn synced(&mut self, session: SessionId, first: Xid, zxid: Zxid) {
         let settled = self.settled.entry(session).or_insert((first, zxid));
         if settled.0 != first {
@@ -106,7 +104,8 @@ impl ExactlyOnce {
         }
     }
 
-    /// What a client had asked on an earlier connection, and did not find when it looked, stays away.
+    /// Checks that a write from an earlier connection is not committed after a sync on a newer connection showed it to
+    /// be absent.
     fn not_given_up(&self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
@@ -125,13 +124,13 @@ impl ExactlyOnce {
         )
     }
 
-    /// Where the history has the end of a session.
+    /// Returns the zxid of the committed transaction that closed `session`.
     pub(crate) fn ended(&self, session: SessionId) -> Option<Zxid> {
         self.ended.get(&session).copied()
     }
 }
 
-/// Whether a transaction only tells of a failure.
+/// Whether a transaction only records an error: an error transaction or a failed multi.
 fn is_fruitless(body: &TxnBody) -> bool {
     if let TxnBody::Multi(bodies) = body {
         return bodies.iter().all(is_fruitless);

@@ -1,27 +1,27 @@
-//! Failover: how long an ensemble is without a leader, where only one thing happens at a time.
+//! Failover: limits the time without a leader during drills, in which only one fault happens at a time.
 //!
-//! docs/ARCHITECTURE.md: the loss of a server is noticed within `quorate.heartbeat.timeoutMs`, who stands still for
-//! less is not lost, and a planned restart costs no more than the messages of a new epoch take. In runs with many
-//! faults at once nothing of this can be said.
+//! The limits follow docs/ARCHITECTURE.md: a failed server is detected within `quorate.heartbeat.timeoutMs`, a shorter
+//! pause causes no failover, and a planned restart costs only the messages that establish a new epoch. Runs with
+//! concurrent faults have no such limits.
 
 use super::{CheckResult, ensure};
 use crate::queue::Us;
 
 const NAME: &str = "failover";
 
-/// What may become of the leader.
+/// The leadership behavior that the current drill expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Expected {
-    /// Anything.
+    /// Leader changes and outages of any length are allowed.
     #[default]
     Anything,
-    /// It leads on, and nobody leaves it.
+    /// The leader must not change, and no server may leave its role.
     Steady,
-    /// There is one again within this time, us.
+    /// A leader must be serving again within this many microseconds of the leader's loss.
     Within(Us),
 }
 
-/// Who leads, and since when nobody does.
+/// Tracks the current leader and the time at which it was lost.
 #[derive(Debug, Default)]
 pub(crate) struct Failover {
     expected: Expected,
@@ -30,13 +30,13 @@ pub(crate) struct Failover {
 }
 
 impl Failover {
-    /// From here on.
+    /// Sets the expectation that applies from now on, and discards any outage being timed.
     pub(crate) fn expect(&mut self, expected: Expected) {
         self.expected = expected;
         self.lost_at = None;
     }
 
-    /// A server begins to serve as leader.
+    /// Records that server `sid` starts to serve as leader, and checks the change against the expectation.
     pub(crate) fn leads(&mut self, sid: u8, now: Us) -> CheckResult {
         self.check(now)?;
         self.lost_at = None;
@@ -46,14 +46,15 @@ impl Failover {
         })
     }
 
-    /// A server is lost, or asked to transfer the leadership.
+    /// Starts timing an outage if `sid` is the leader. Called when a server fails or is asked to transfer its
+    /// leadership.
     pub(crate) fn goes(&mut self, sid: u8, now: Us) {
         if self.leader == Some(sid) {
             self.lost_at.get_or_insert(now);
         }
     }
 
-    /// A server leaves its role.
+    /// Records that server `sid` left its role, which is a violation if the leadership must stay stable.
     pub(crate) fn leaves_role(&mut self, sid: u8, why: &str, now: Us) -> CheckResult {
         self.goes(sid, now);
         ensure(self.expected != Expected::Steady, NAME, || {
@@ -61,7 +62,7 @@ impl Failover {
         })
     }
 
-    /// Time goes on.
+    /// Checks that the current outage has not exceeded its limit.
     pub(crate) fn check(&self, now: Us) -> CheckResult {
         let (Expected::Within(max), Some(lost_at)) = (self.expected, self.lost_at) else {
             return Ok(());

@@ -1,9 +1,9 @@
-//! Lasting watches: each change that one covers is reported, once, in order, and before anything that
-//! reveals it, for as long as the connection lasts.
+//! Persistent watches (the `lasting watches` invariant): while a client stays connected, every matching change is
+//! reported exactly once, in order, and before any reply that reveals it.
 //!
-//! Apache ZooKeeper 3.6, `addWatch` (ZOOKEEPER-1416): persistent watches tell of a node and of its
-//! children's coming and going, recursive ones of everything below a path but not of children as such.
-//! What happens while the client has no connection is not reported.
+//! Follows `addWatch` of Apache ZooKeeper 3.6 (ZOOKEEPER-1416). A persistent watch reports changes to a node and to its
+//! list of children. A recursive watch reports changes to all nodes in a subtree, but sends no `NodeChildrenChanged`
+//! events. Changes made while the client is disconnected are not reported.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,13 @@ use crate::oracle::{Change, Oracle};
 
 const NAME: &str = "lasting watches";
 
-/// One change as a client is notified of it.
+/// A watch event as received by a client: zxid, path and kind of change.
 type SeenChange = (Zxid, String, Change);
 
 #[derive(Debug)]
 struct Watch {
     recursive: bool,
-    /// Everything up to here was reported.
+    /// All matching changes up to this zxid are known to have been reported.
     since: Zxid,
     reported: Vec<SeenChange>,
 }
@@ -38,11 +38,11 @@ impl Watch {
     }
 }
 
-/// The lasting watches of one session.
+/// Checks the persistent watches of one session.
 #[derive(Debug, Default)]
 pub(crate) struct Lasting {
     watches: BTreeMap<String, Watch>,
-    /// Whether the connection on which they were set is gone, and the next one has not set them yet.
+    /// Whether the client has reconnected and its watches are not yet registered on the new connection.
     lost: bool,
 }
 
@@ -51,11 +51,11 @@ impl Lasting {
         self.watches.len()
     }
 
-    /// addWatch was answered from the state at `zxid`.
+    /// Records a watch whose `addWatch` was answered at `zxid`.
     pub(crate) fn added(&mut self, path: &str, recursive: bool, zxid: Zxid) {
         let reported = Vec::new();
         let since = zxid;
-        // A second watch of the other kind on one path is not modelled: the workload asks for none.
+        // A persistent and a recursive watch on the same path are not modelled; the workload never sets both.
         self.watches.entry(path.to_owned()).or_insert(Watch {
             recursive,
             since,
@@ -63,7 +63,7 @@ impl Lasting {
         });
     }
 
-    /// The connection is lost; what setWatches2 is to carry.
+    /// Suspends checking after a reconnect, and returns the watches to re-register with `setWatches2`.
     pub(crate) fn reconnect(&mut self) -> Option<PersistentWatches> {
         if self.watches.is_empty() {
             return None;
@@ -81,7 +81,7 @@ impl Lasting {
         })
     }
 
-    /// setWatches2 was answered from the state at `zxid`.
+    /// Resumes checking from `zxid`, at which `setWatches2` was answered.
     pub(crate) fn set_again(&mut self, zxid: Zxid) {
         self.lost = false;
         for watch in self.watches.values_mut() {
@@ -90,7 +90,7 @@ impl Lasting {
         }
     }
 
-    /// An event came; tells whether a lasting watch covers it.
+    /// Records a watch event and checks its order. Returns whether a persistent watch matches it.
     pub(crate) fn event(
         &mut self,
         client: u8,
@@ -119,7 +119,8 @@ impl Lasting {
         Ok(covered)
     }
 
-    /// A reply shows the state at `zxid`: what is covered up to there was reported before, exactly.
+    /// Checks, when a reply reveals the state at `zxid`, that exactly the matching changes up to `zxid` have been
+    /// reported.
     pub(crate) fn revealed(&mut self, client: u8, zxid: Zxid, oracle: &Oracle) -> CheckResult {
         if self.lost {
             return Ok(());

@@ -1,7 +1,7 @@
-//! Leadership: an epoch has one leader, and a leader's history has everything that is committed.
+//! Leadership: each epoch has at most one leader, whose history contains every transaction committed in earlier epochs.
 //!
-//! Zab, "primary integrity" (DSN 2011): what was committed before a primary began is in its history.
-//! TLA+ of Apache ZooKeeper: `LeaderInBroadcasting`, `Leadership1`, `PrimaryIntegrity`.
+//! This is Zab's "primary integrity" (DSN 2011). The TLA+ specification of Apache ZooKeeper has it as
+//! `LeaderInBroadcasting`, `Leadership1` and `PrimaryIntegrity`.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "leadership";
 
-/// Who led which epoch.
+/// Tracks the leader of each epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Leadership {
     announced: BTreeMap<Epoch, u8>,
@@ -20,7 +20,7 @@ pub(crate) struct Leadership {
 }
 
 impl Leadership {
-    /// A leader sends NEWLEADER: it is the only one of this epoch.
+    /// Checks that server `sid` is the only server that sends NEWLEADER for `epoch`.
     pub(crate) fn announces(&mut self, epoch: Epoch, sid: u8) -> CheckResult {
         let first = *self.announced.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
@@ -28,14 +28,14 @@ impl Leadership {
         })
     }
 
-    /// A leader begins to broadcast.
+    /// Checks that a leader entering the broadcast phase is the only one in `epoch` and has all earlier commits.
     pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, history: &History) -> CheckResult {
         let first = *self.activated.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
             format!("servers {first} and {sid} both lead epoch {epoch}")
         })?;
-        // Those who acknowledged the epoch may have gone on to a later one since then: what comes of
-        // that is not for this leader, which commits nothing without them.
+        // Compare only with commits of earlier epochs. This leader's quorum may already have moved to a later epoch, in
+        // which case the leader can commit nothing and need not have the later commits.
         let (end, committed) = (history.log_end(sid), history.last_committed_before(epoch));
         ensure(history.contains(end, committed), NAME, || {
             format!(
@@ -45,7 +45,7 @@ impl Leadership {
         })
     }
 
-    /// The newest epoch that was activated.
+    /// Returns the newest epoch whose leader reached the broadcast phase.
     pub(crate) fn newest(&self) -> Option<Epoch> {
         self.activated.last_key_value().map(|(epoch, _)| *epoch)
     }

@@ -1,18 +1,18 @@
-//! Liveness: once the faults are over, a leader is there and writes succeed within a bound. The same holds during a gray
-//! failure, while a healthy quorum can communicate.
+//! Liveness: after the faults end, a write succeeds within a time limit. Writes must also keep succeeding during a gray
+//! failure that leaves a healthy quorum.
 //!
-//! Zab, "liveness" needs a stable leader and a quorum (DSN 2011, section 4); the bound is generous:
-//! clients reconnect, elections repeat and a learner may need a snapshot.
+//! Zab's liveness needs a stable leader and a quorum (DSN 2011, section 4). The limit is generous, because clients must
+//! reconnect, elections may repeat and a learner may need a snapshot.
 
 use super::{CheckResult, ensure};
 use crate::queue::Us;
 
 const NAME: &str = "liveness";
 
-/// From the end of the faults to a write that succeeds, us: some ten rounds of initLimit.
+/// Maximum time from the end of the faults to the first successful write: about ten times `initLimit`.
 pub(crate) const RECOVERY_MAX_US: Us = 10_000_000;
 
-/// When the faults ended and the first write succeeded after that.
+/// Tracks when the faults ended and when writes succeeded.
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
     healed_at: Option<Us>,
@@ -20,7 +20,7 @@ pub(crate) struct Liveness {
     expected: Option<ExpectedWrites>,
 }
 
-/// A period in which writes must not pause for long.
+/// A period during which successful writes may be at most `gap_max` apart.
 #[derive(Debug, Clone, Copy)]
 struct ExpectedWrites {
     last_at: Us,
@@ -29,13 +29,13 @@ struct ExpectedWrites {
 }
 
 impl Liveness {
-    /// The faults are over.
+    /// Records that fault injection has ended.
     pub(crate) fn healed(&mut self, now: Us) {
         self.healed_at = Some(now);
         self.expected = None;
     }
 
-    /// From `now` to `until`, a write must succeed at least every `gap_max`.
+    /// Requires a successful write at least every `gap_max`, from `now` to `until`.
     pub(crate) fn expect_writes(&mut self, now: Us, gap_max: Us, until: Us) {
         self.expected = Some(ExpectedWrites {
             last_at: now,
@@ -44,7 +44,7 @@ impl Liveness {
         });
     }
 
-    /// A write was acknowledged.
+    /// Records that a write was acknowledged.
     pub(crate) fn wrote(&mut self, now: Us) {
         if let Some(expected) = &mut self.expected {
             expected.last_at = now;
@@ -54,12 +54,13 @@ impl Liveness {
         }
     }
 
-    /// Whether the ensemble works again.
+    /// Whether a write has succeeded since the faults ended.
     pub(crate) fn recovered(&self) -> bool {
         self.wrote_at.is_some()
     }
 
-    /// Time goes on.
+    /// Checks that no deadline for a successful write has passed. `describe` supplies the ensemble's state for the
+    /// report.
     pub(crate) fn check(&self, now: Us, picture: impl FnOnce() -> String) -> CheckResult {
         if let Some(expected) = self.expected
             && now.min(expected.until) > expected.last_at + expected.gap_max

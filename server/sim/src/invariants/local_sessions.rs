@@ -1,9 +1,9 @@
-//! Local sessions: what only one server knows takes no transaction; a session has one only once its
-//! client asked for an ephemeral, and an ephemeral belongs to a session that all know. The clock of
-//! its server ends a local session, not before its time-out is over.
+//! Local sessions: a session known to only one server is created and closed without transactions. It is upgraded to a
+//! global session only after its client requests an ephemeral node, and every ephemeral node belongs to a global
+//! session. A server never expires a local session before its timeout.
 //!
-//! Apache ZooKeeper, `UpgradeableSessionTracker` and ZOOKEEPER-3471: an upgrade that raced with the
-//! creation left ephemerals without a session.
+//! See Apache ZooKeeper's `UpgradeableSessionTracker` and ZOOKEEPER-3471, where a race between the upgrade and the
+//! create left ephemeral nodes without a session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,43 +14,43 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "local sessions";
 
-/// Sessions by what makes them known to all.
+/// Tracks the progress of each session's upgrade from local to global.
 #[derive(Debug, Default)]
 pub(crate) struct LocalSessions {
-    /// Whether sessions begin as local ones at all.
+    /// Whether new sessions start as local sessions.
     pub enabled: bool,
-    /// Time-outs of all sessions that a server answered, ms.
+    /// The negotiated timeout of every session, in milliseconds.
     timeouts: BTreeMap<SessionId, u64>,
-    /// Sessions whose clients asked for an ephemeral.
+    /// Sessions whose client has requested an ephemeral node.
     asked: BTreeSet<SessionId>,
-    /// Sessions whose beginning some server logged.
+    /// Sessions whose `createSession` transaction is in some server's log.
     logged: BTreeSet<SessionId>,
-    /// Sessions that all know, in the committed history.
+    /// Sessions whose `createSession` transaction is committed.
     known: BTreeSet<SessionId>,
 }
 
 impl LocalSessions {
-    /// A server tells a client its session.
+    /// Records the timeout that a server granted in its connect response.
     pub(crate) fn answered(&mut self, session: SessionId, timeout_ms: u64) {
         self.timeouts.insert(session, timeout_ms);
     }
 
-    /// A client asks for an ephemeral.
+    /// Records that the client of `session` requested an ephemeral node.
     pub(crate) fn asks(&mut self, session: SessionId) {
         self.asked.insert(session);
     }
 
-    /// Whether a session may have ended without a trace in the history.
+    /// Whether `session` may still be local, in which case it can end without a transaction.
     pub(crate) fn may_be_local(&self, session: SessionId) -> bool {
         self.enabled && !self.known.contains(&session)
     }
 
-    /// Whether no server ever logged the beginning of a session.
+    /// Whether `session` is certainly local, because no server has logged its `createSession`.
     pub(crate) fn is_local(&self, session: SessionId) -> bool {
         self.enabled && !self.logged.contains(&session)
     }
 
-    /// A proposal goes into a log.
+    /// Checks that a logged proposal neither upgrades a session without need nor closes a local session.
     pub(crate) fn logged(&mut self, txn: &Txn) -> CheckResult {
         let session = txn.header.session;
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
@@ -67,7 +67,7 @@ impl LocalSessions {
         })
     }
 
-    /// The next committed transaction.
+    /// Checks that a newly committed transaction creates ephemeral nodes only for global sessions.
     pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, zxid) = (txn.header.session, txn.header.zxid);
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
@@ -92,7 +92,8 @@ impl LocalSessions {
         })
     }
 
-    /// A server ends a local session, `heard` being when it last heard of it, ms.
+    /// Checks that server `sid` expires a local session no earlier than one timeout after the last contact, at
+    /// `heard_ms`.
     pub(crate) fn expires(
         &self,
         sid: u8,
@@ -111,7 +112,8 @@ impl LocalSessions {
     }
 }
 
-/// What a server without a quorum answered: `writes` tells whether the request was one, or a sync.
+/// Checks the error code returned by a read-only server. If `writes` is true, the request was a write or sync and must
+/// be rejected.
 pub(crate) fn check_read_only(writes: bool, err: i32) -> CheckResult {
     use zk_wire::client::ErrorCode;
     let refused = err == ErrorCode::NotReadOnly.to_wire();

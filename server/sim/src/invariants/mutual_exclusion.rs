@@ -1,11 +1,12 @@
-//! Mutual exclusion, as clients see it: no lock is released by an expiry while its holder still relies on it.
+//! Mutual exclusion from the client's point of view: a session expiry never releases a lock while its holder still
+//! relies on it.
 //!
-//! A lock is an ephemeral node whose creation the client saw succeed. The client holds it until its library reports a
-//! disconnect: when the connection closes, or after two thirds of the session timeout without a frame. The expiry is the
-//! first moment at which a rival can take the lock, so the check does not wait for one.
+//! A lock is an ephemeral node whose creation was acknowledged to the client. The client relies on it until its library
+//! reports a disconnect, either when the connection closes or after two thirds of the session timeout without a frame.
+//! Another client could take the lock as soon as the session expires, so the check does not wait for that to happen.
 //!
-//! No server can bound how long the network delays a frame that it has sent. A delay beyond a thirtieth of the timeout is
-//! not counted.
+//! A server cannot limit how long the network delays a frame, so delay beyond a thirtieth of the session timeout is
+//! ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use crate::queue::Us;
 
 const NAME: &str = "mutual exclusion";
 
-/// A frame that a client has received in its session.
+/// The session and send time of a frame that a client has received.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Heard {
     pub session: SessionId,
@@ -26,25 +27,26 @@ pub(crate) struct Heard {
     pub sent_at: Us,
 }
 
-/// Who relies on which lock.
+/// Tracks which sessions hold locks and how long their clients will keep relying on them.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
     pub now: Us,
     acquired: BTreeMap<SessionId, BTreeSet<String>>,
-    /// For each connected client: its session, and when its read timeout fires.
+    /// For each connected client, its session and the time at which its read timeout fires.
     connected: BTreeMap<u8, (SessionId, Us)>,
-    /// A lock that each expired session has lost.
+    /// For each session that expired while holding locks, the path of one of those locks.
     lost: BTreeMap<SessionId, String>,
 }
 
 impl Locks {
-    /// A client has seen the creation of an ephemeral node succeed.
+    /// Records that a client received the acknowledgement of an ephemeral create.
     pub(crate) fn acquired(&mut self, session: SessionId, path: &str) {
         let paths = self.acquired.entry(session).or_default();
         paths.insert(path.to_owned());
     }
 
-    /// A frame restarts the read timeout of a client. With `connects`, the library reports that it is connected again.
+    /// Restarts a client's read timeout. `connects` is true for a connect response, after which the client relies on
+    /// its locks again.
     pub(crate) fn heard(&mut self, client: u8, heard: Heard, connects: bool) -> CheckResult {
         let arrived = self.now.min(heard.sent_at + heard.timeout_us / 30);
         let until = arrived + heard.timeout_us * 2 / 3;
@@ -55,12 +57,13 @@ impl Locks {
         }
     }
 
-    /// The library of a client reports a disconnect.
+    /// Records that the client's library reported a disconnect, so the client no longer relies on its locks.
     pub(crate) fn disconnected(&mut self, client: u8) {
         self.connected.remove(&client);
     }
 
-    /// A transaction is committed after `before`.
+    /// Checks a newly committed transaction, whose predecessor is `before`, for an expiry that releases a lock still in
+    /// use.
     pub(crate) fn committed(&mut self, txn: &Txn, before: Zxid, oracle: &Oracle) -> CheckResult {
         let session = txn.header.session;
         if !matches!(txn.body, TxnBody::CloseSession { .. }) {
@@ -72,7 +75,7 @@ impl Locks {
                 .node(path, before)
                 .is_some_and(|n| n.owner == session)
         };
-        // A close that the client asks for has its request number.
+        // Xid 0 marks an expiry. A close requested by the client carries the request's xid.
         if txn.header.xid == Xid(0) {
             self.lost
                 .extend(acquired.into_iter().find(owns).map(|path| (session, path)));
@@ -101,7 +104,8 @@ mod tests {
     use super::*;
     use crate::oracle::tests::{create, txn};
 
-    /// The holder of a lock hears a frame at time 0, with a timeout of 3 s. Its session expires at `expires_at`.
+    /// Runs the check for a lock holder with a 3 s timeout that receives a frame at time 0 and whose session expires at
+    /// `expires_at`.
     fn expire(expires_at: Us, disconnects: bool) -> CheckResult {
         let (mut locks, mut oracle) = (Locks::default(), Oracle::default());
         let lock = txn(1, create("/lock", CreateKind::Ephemeral));

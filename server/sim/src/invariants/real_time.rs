@@ -1,8 +1,9 @@
-//! Real time: a write comes behind every write that was acknowledged before it was sent, and a sync
-//! shows all of them.
+//! Real-time order: a write is ordered after every write that was acknowledged before it was sent, and a sync reflects
+//! all such writes.
 //!
-//! ZooKeeper (ATC 2010): writes are linearizable; sync makes the reads that follow it as new as the
-//! writes before it. Unlike in ZooKeeper, that also holds for a sync at a leader that was deposed without knowing.
+//! ZooKeeper (ATC 2010) guarantees that writes are linearizable and that reads after a sync see all earlier writes.
+//! Unlike Apache ZooKeeper, Quorate also guarantees this for a sync sent to a leader that does not yet know it was
+//! deposed.
 
 use zk_wire::Zxid;
 
@@ -10,19 +11,20 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "real time";
 
-/// The newest acknowledged write.
+/// Tracks the highest zxid of any acknowledged write.
 #[derive(Debug, Default)]
 pub(crate) struct RealTime {
     acked: Zxid,
 }
 
 impl RealTime {
-    /// What a request that is sent now must come behind.
+    /// Returns the highest acknowledged zxid, which is the lower bound for any write or sync sent now.
     pub(crate) fn floor(&self) -> Zxid {
         self.acked
     }
 
-    /// A write is acknowledged; `floor` is from when it was sent.
+    /// Checks that an acknowledged write is ordered after `floor`, the highest acknowledged zxid at the time it was
+    /// sent.
     pub(crate) fn written(&mut self, zxid: Zxid, floor: Zxid) -> CheckResult {
         self.acked = self.acked.max(zxid);
         ensure(zxid > floor, NAME, || {
@@ -30,7 +32,7 @@ impl RealTime {
         })
     }
 
-    /// A sync is answered.
+    /// Checks that a sync reply is not older than `floor`, the highest acknowledged zxid at the time the sync was sent.
     pub(crate) fn synced(zxid: Zxid, floor: Zxid) -> CheckResult {
         ensure(zxid >= floor, NAME, || {
             format!("a sync shows {zxid}, but {floor} was acknowledged before it was sent")

@@ -1,9 +1,9 @@
-//! Replies: every answer is exactly what the one history says.
+//! Replies: every reply matches the committed history exactly.
 //!
-//! A reply names a place in the history: a write the zxid of its own transaction, a read the state
-//! that it saw. Since every server applies the same history, the answer follows from the place: the
-//! outcome of a write from the state before it, the content of a read from the state at it. This is
-//! linearizability of writes and sequential consistency of reads, checked without a search.
+//! A write reply carries the zxid of its transaction, and a read reply the zxid of the state that was read. All servers
+//! apply the same history, so that zxid determines the correct reply: a write's outcome follows from the state before
+//! it, and a read's result from the state at it. This checks linearizable writes and sequentially consistent reads
+//! without searching for a valid order.
 
 use bytes::Bytes;
 use zk_wire::client::multi::decode_results;
@@ -19,7 +19,7 @@ use crate::oracle::{Node, Oracle, split};
 
 const NAME: &str = "replies";
 
-/// A reply as a client got it.
+/// A reply as received by a client, with its body still encoded.
 #[derive(Debug, Clone)]
 pub(crate) struct Reply {
     pub header: ReplyHeader,
@@ -27,7 +27,7 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    /// The place in the history; `None` when the reply names none.
+    /// Returns the zxid in the reply header, or `None` if the reply has none.
     pub(crate) fn zxid(&self) -> Option<Zxid> {
         (self.header.zxid >= 0).then(|| Zxid::from_wire(self.header.zxid))
     }
@@ -40,13 +40,13 @@ fn undecodable(why: DecodeError) -> Violation {
     }
 }
 
-/// Whether a request gets a transaction.
+/// Whether `request` produces a transaction.
 pub(crate) fn is_write(request: &Request) -> bool {
     let op = request.op();
     op.is_write() || op == OpCode::CloseSession
 }
 
-/// The final path of a create in the state `at`.
+/// Returns the path that `create` produces in the state at zxid `at`, including any sequence suffix.
 fn created_path(create: &CreateRequest, oracle: &Oracle, at: Zxid) -> String {
     let counter = split(&create.path)
         .and_then(|(parent, _)| oracle.node(parent, at))
@@ -58,7 +58,7 @@ fn created_path(create: &CreateRequest, oracle: &Oracle, at: Zxid) -> String {
     }
 }
 
-/// How a write must end in the state `at`; `None` is success.
+/// Returns the error that `op` must produce in the state at zxid `at`, or `None` if it must succeed.
 fn outcome(op: &MultiOp, oracle: &Oracle, at: Zxid) -> Option<ErrorCode> {
     let versioned = |path: &str, version: i32| match oracle.node(path, at) {
         None => Some(ErrorCode::NoNode),
@@ -87,7 +87,7 @@ fn outcome(op: &MultiOp, oracle: &Oracle, at: Zxid) -> Option<ErrorCode> {
     }
 }
 
-/// A single write as an operation of a multi.
+/// Converts a create, delete or setData request to the equivalent multi operation.
 fn as_op(request: &Request) -> Option<MultiOp> {
     if let Request::Create { create, op } = request {
         let (create, op) = (create.clone(), *op);
@@ -111,7 +111,7 @@ fn as_op(request: &Request) -> Option<MultiOp> {
     }
 }
 
-/// Checks the answer to a write of `session`, which is over since `ended`.
+/// Checks the reply to a write. `ended` is the zxid that closed the session, if it is closed.
 pub(crate) fn check_write(
     (session, ended): (SessionId, Option<Zxid>),
     xid: zk_wire::Xid,
@@ -184,7 +184,7 @@ pub(crate) fn check_write(
     )
 }
 
-/// Whether a transaction can be that of the request; every value that is written is unique.
+/// Whether `body` can be the transaction of `request`. Relies on the workload writing unique values.
 fn tells_of(request: &Request, body: &TxnBody) -> bool {
     match (request, body) {
         (Request::Create { create, .. }, TxnBody::Create(made)) => create.data == made.data,
@@ -209,7 +209,7 @@ fn tells_of(request: &Request, body: &TxnBody) -> bool {
     }
 }
 
-/// The states before a setACL and after it decide its answer.
+/// Checks the reply to a setACL against the states before and after its transaction.
 fn check_set_acl(
     path: &str,
     version: i32,
@@ -287,7 +287,8 @@ fn check_result(
     })
 }
 
-/// The workload's multis touch each path once, so that every part is judged in the state before.
+/// Checks the reply to a multi. The workload touches each path at most once per multi, so every operation is checked
+/// against the state before the transaction.
 fn check_multi(
     ops: &[MultiOp],
     reply: &Reply,
@@ -323,7 +324,7 @@ fn check_multi(
     Ok(())
 }
 
-/// Checks the answer to a read.
+/// Checks the reply to a read against the oracle's state at the reply's zxid.
 pub(crate) fn check_read(
     request: &Request,
     reply: &Reply,

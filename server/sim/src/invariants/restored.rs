@@ -1,8 +1,8 @@
-//! No history goes on in two ensembles: a restored ensemble gives out no zxid of the lost one, and resumes none of its
+//! Restore: an ensemble restored from a backup never reuses a zxid of the lost ensemble and never resumes one of its
 //! sessions.
 //!
-//! A client that has seen a higher zxid is turned away by every server. A client whose session goes on believes that it
-//! holds its locks, although the lost ensemble may have given them to others after the backup.
+//! Every server would reject a client that has seen a higher zxid than its own. A client whose session survived would
+//! believe that it still holds its locks, although the lost ensemble may have granted them to others after the backup.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "restore";
 
-/// What is left of a lost ensemble.
+/// The sessions and the highest zxid of the ensembles that were lost and replaced by a restore.
 #[derive(Debug, Default)]
 pub(crate) struct Restored {
     lost_sessions: BTreeSet<SessionId>,
@@ -21,7 +21,8 @@ pub(crate) struct Restored {
 }
 
 impl Restored {
-    /// A new ensemble begins at `first`. The lost one had proposed up to `highest`, and its clients have `sessions`.
+    /// Checks that a restored ensemble's `first` zxid exceeds `highest`, the last one that the lost ensemble proposed.
+    /// Records `sessions` as lost.
     pub(crate) fn begins(
         &mut self,
         first: Zxid,
@@ -29,14 +30,15 @@ impl Restored {
         sessions: Vec<SessionId>,
     ) -> CheckResult {
         self.lost_sessions.extend(sessions);
-        // Two restores of one backup write the same state, which no client sees before a leader has raised its epoch.
+        // Restoring the same backup twice yields the same zxids. That is harmless: clients see the state only after a
+        // leader has started a higher epoch.
         let is_repeated = self.lost_highest.replace(highest).is_some();
         ensure(is_repeated || first > highest, NAME, || {
             format!("the restored ensemble begins at {first}, and the lost one gave out {highest}")
         })
     }
 
-    /// A leader begins to serve in `epoch`.
+    /// Checks that a leader starting to serve in `epoch` can only assign zxids above those of the lost ensemble.
     pub(crate) fn activates(&self, epoch: Epoch) -> CheckResult {
         ensure(self.lost_highest < Some(Zxid::new(epoch, 1)), NAME, || {
             let highest = self.lost_highest.unwrap_or_default();
@@ -50,7 +52,7 @@ impl Restored {
         self.lost_sessions.contains(&session)
     }
 
-    /// A server with a quorum lets a session go on.
+    /// Checks that a session resumed on a read-write server does not come from the lost ensemble.
     pub(crate) fn resumes(&self, session: SessionId) -> CheckResult {
         ensure(!self.is_lost(session), NAME, || {
             format!("session {session} of the lost ensemble goes on in the restored one")

@@ -1,9 +1,8 @@
-//! Session expiry: the ensemble ends no session whose client it heard within the time-out, and time
-//! without a leader does not count.
+//! Session expiry: the leader never expires a session that was active within its timeout, and time without a leader
+//! does not count.
 //!
-//! Apache ZooKeeper, `SessionTrackerImpl` and `LeaderZooKeeperServer`: the leader alone decides, by
-//! what it heard itself and what its learners' pings reported; a new leader gives every session its full
-//! time-out anew.
+//! As in Apache ZooKeeper (`SessionTrackerImpl`, `LeaderZooKeeperServer`), only the leader expires sessions, based on
+//! its own clients' activity and on its learners' ping replies. A new leader restarts the timeout of every session.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "session expiry";
 
-/// What each server's process has heard, as time in ms.
+/// Tracks when each server became leader and last saw activity of each session, in milliseconds on that server's clock.
 #[derive(Debug, Default)]
 pub(crate) struct SessionExpiry {
     leads_since: BTreeMap<u8, u64>,
@@ -21,22 +20,22 @@ pub(crate) struct SessionExpiry {
 }
 
 impl SessionExpiry {
-    /// A leader begins to broadcast.
+    /// Records when server `sid` entered the broadcast phase as leader, which restarts all session timeouts.
     pub(crate) fn activates(&mut self, sid: u8, now_ms: u64) {
         self.leads_since.insert(sid, now_ms);
     }
 
-    /// A server hears of a session: from its client, or in a learner's ping.
+    /// Records that server `sid` saw activity of `session`, either from the client or in a learner's ping reply.
     pub(crate) fn hears(&mut self, sid: u8, session: SessionId, now_ms: u64) {
         self.heard.insert((sid, session), now_ms);
     }
 
-    /// When a server last heard of a session.
+    /// Returns when server `sid` last saw activity of `session`, in milliseconds.
     pub(crate) fn heard(&self, sid: u8, session: SessionId) -> Option<u64> {
         self.heard.get(&(sid, session)).copied()
     }
 
-    /// A leader ends a session for its silence.
+    /// Checks that leader `sid` expires `session` only after a full timeout without activity under its leadership.
     pub(crate) fn expires(
         &self,
         sid: u8,

@@ -1,7 +1,7 @@
-//! Session order: one client sees its requests answered in order and the tree never go back.
+//! Session order: a client receives replies in request order and never sees an older state than it has seen before.
 //!
-//! ZooKeeper (ATC 2010), "FIFO client order": all requests of a client take effect in the order in
-//! which they were sent, also when it moves to another server.
+//! This is "FIFO client order" of ZooKeeper (ATC 2010): a client's requests take effect in the order in which they were
+//! sent, even if the client moves to another server.
 
 use zk_wire::{Xid, Zxid};
 
@@ -9,19 +9,19 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "session order";
 
-/// What one session has seen.
+/// Tracks the highest zxid that one session has seen.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SessionOrder {
     last_seen: Zxid,
 }
 
 impl SessionOrder {
-    /// The newest state seen, which the client tells when it reconnects.
+    /// Returns the highest zxid seen, which the client sends as `lastZxidSeen` when it reconnects.
     pub(crate) fn last_seen(&self) -> Zxid {
         self.last_seen
     }
 
-    /// A reply came; `expected` is the oldest request without an answer.
+    /// Checks that a reply answers `expected`, the oldest request in flight, and that its zxid does not go backwards.
     pub(crate) fn replied(
         &mut self,
         client: u8,

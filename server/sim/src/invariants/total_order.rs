@@ -1,6 +1,6 @@
-//! Total order: a server applies the one history, each transaction once, none left out.
+//! Total order: every server applies the transactions of the history in order, without gaps or duplicates.
 //!
-//! Zab, "total order" and "local primary order" (DSN 2011, section 3).
+//! This is Zab's "total order" and "local primary order" (DSN 2011, section 3).
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,19 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "total order";
 
-/// What each server has applied.
+/// Tracks the last zxid that each server has applied.
 #[derive(Debug, Default)]
 pub(crate) struct TotalOrder {
     applied: BTreeMap<u8, Zxid>,
 }
 
 impl TotalOrder {
-    /// A server's tree was replaced: restart, truncation, snapshot.
+    /// Resets the last applied zxid of a server whose tree was replaced by a restart, truncation or snapshot.
     pub(crate) fn starts_at(&mut self, sid: u8, zxid: Zxid) {
         self.applied.insert(sid, zxid);
     }
 
-    /// A server applied a transaction.
+    /// Checks that the transaction applied by server `sid` directly follows the one it applied before.
     pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, history: &History) -> CheckResult {
         let last = self.applied.insert(sid, zxid).unwrap_or(Zxid::ZERO);
         let last = history.real(last);

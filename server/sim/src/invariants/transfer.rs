@@ -1,9 +1,8 @@
-//! Leadership transfer: a leadership is transferred when all of it is committed and on the disk of the successor, and
-//! nothing is proposed in its epoch any more.
+//! Leadership transfer: a leader steps down only when its whole log is committed and durable on the successor, and
+//! nothing more is proposed in its epoch afterwards.
 //!
-//! docs/ARCHITECTURE.md, and quorum protocol, "OFFER": the successor has everything durably. An
-//! election would repair a transfer that is too early, at the price of the time that a leadership transfer is
-//! there to save; so this is checked where it happens.
+//! See docs/ARCHITECTURE.md and the OFFER packet of the quorum protocol. An election would repair a premature transfer
+//! and cost only the downtime that a transfer is meant to avoid, so the condition is checked directly.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +14,14 @@ use super::{CheckResult, ensure};
 
 const NAME: &str = "leadership transfer";
 
-/// The epochs whose leadership was transferred, with their last transaction.
+/// Tracks the last zxid of each epoch that ended with a leadership transfer.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     ended: BTreeMap<Epoch, Zxid>,
 }
 
 impl Transfers {
-    /// The leader `sid` of `epoch` leaves the leadership to `to`.
+    /// Checks a transfer from `sid`, the leader of `epoch`, to server `to`.
     pub(crate) fn passed_on(
         &mut self,
         sid: u8,
@@ -38,7 +37,7 @@ impl Transfers {
                 "server {sid} transfers the leadership of epoch {epoch}, but {end} is not committed"
             )
         })?;
-        // A disk that was lost meanwhile is nobody's mistake.
+        // The leader is not at fault if the successor has lost its disk in the meantime.
         let has_all =
             to == sid || disks.lost().contains(&to) || history.contains(disks.end(to), end);
         ensure(has_all, NAME, || {
@@ -49,7 +48,7 @@ impl Transfers {
         })
     }
 
-    /// A transaction goes into a log.
+    /// Checks that no server appends a transaction beyond the point at which its epoch's leadership was transferred.
     pub(crate) fn appended(&self, sid: u8, zxid: Zxid) -> CheckResult {
         let end = self.ended.get(&zxid.epoch());
         ensure(end.is_none_or(|end| zxid <= *end), NAME, || {

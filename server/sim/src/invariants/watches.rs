@@ -1,9 +1,9 @@
-//! Watches: an event comes once, for the first change behind the read that asked for it, and before
-//! anything that reveals the change.
+//! Watches: a one-shot watch fires exactly once, for the first change after the read that set it, and before any reply
+//! that reveals the change.
 //!
-//! ZooKeeper (ATC 2010) and its programmer's guide, "what ZooKeeper guarantees about watches".
-//! After a reconnect the client asks with setWatches; the events that it missed come without a zxid
-//! and before the answer.
+//! See ZooKeeper (ATC 2010) and "What ZooKeeper Guarantees about Watches" in the programmer's guide. After a reconnect,
+//! the client re-registers its watches with `setWatches`. Events that it missed arrive without a zxid, before the
+//! reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,35 +18,35 @@ const NAME: &str = "watches";
 const DATA: [Change; 3] = [Change::Created, Change::Deleted, Change::DataSet];
 const CHILD: [Change; 2] = [Change::Children, Change::Deleted];
 
-/// The xid of setWatches.
+/// The reserved xid of `setWatches` requests.
 pub(crate) const SET_WATCHES_XID: Xid = Xid(-8);
 
-/// Where in the history a watch was set; `None`: not set.
+/// The zxid at which each kind of one-shot watch was set on a path, or `None` if it is not set.
 #[derive(Debug, Clone, Copy, Default)]
 struct Armed {
-    /// By getData, or by exists on a node that is there.
+    /// The data watch, set by `getData` or by `exists` on an existing node.
     data: Option<Zxid>,
-    /// By exists on a node that is not there.
+    /// The existence watch, set by `exists` on a missing node.
     exist: Option<Zxid>,
     child: Option<Zxid>,
 }
 
-/// The watches of one session.
+/// Checks the watches of one session.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     armed: BTreeMap<String, Armed>,
     lasting: Lasting,
-    /// Paths for which setWatches is under way.
+    /// Paths whose watches are being re-registered by a `setWatches` request that is in flight.
     catching_up: BTreeSet<String>,
 }
 
 impl Watches {
-    /// Number of paths watched.
+    /// Returns the number of paths with one-shot watches plus the number with persistent watches.
     pub(crate) fn len(&self) -> usize {
         self.armed.len() + self.lasting.len()
     }
 
-    /// A read was answered from the state at `zxid`.
+    /// Records the watch, if any, set by a read that was answered at `zxid`. `found` is whether the node existed.
     pub(crate) fn read(&mut self, request: &Request, zxid: Zxid, found: bool) {
         if let Request::AddWatch { path, mode } = request {
             self.lasting.added(path, *mode == 1, zxid);
@@ -77,7 +77,7 @@ impl Watches {
         }
     }
 
-    /// What to ask on a new connection; `None` when nothing is watched.
+    /// Returns the `setWatches` request to send on a new connection, or `None` if there are no watches.
     pub(crate) fn reconnect(&mut self, last_seen: Zxid) -> Option<Request> {
         self.catching_up = self.armed.keys().cloned().collect();
         let persistent = self.lasting.reconnect();
@@ -100,7 +100,8 @@ impl Watches {
         }))
     }
 
-    /// An event came.
+    /// Checks a watch event against the client's watches and the history, and clears the one-shot watches that it
+    /// fires.
     pub(crate) fn event(
         &mut self,
         client: u8,
@@ -166,7 +167,8 @@ impl Watches {
         }
     }
 
-    /// A reply shows the state at `zxid`: what changed up to there was announced before.
+    /// Checks, when a reply reveals the state at `zxid`, that every watched change up to `zxid` has already been
+    /// reported.
     pub(crate) fn revealed(
         &mut self,
         client: u8,
@@ -177,7 +179,7 @@ impl Watches {
         if xid == SET_WATCHES_XID {
             self.catching_up.clear();
             self.lasting.set_again(zxid);
-            // A node that came and went while nobody was connected is not reported.
+            // A node that was created and deleted while the client was disconnected triggers no event.
             for (path, armed) in &mut self.armed {
                 if armed.exist.is_some() && oracle.node(path, zxid).is_none() {
                     armed.exist = Some(zxid);

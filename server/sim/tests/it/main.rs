@@ -1,4 +1,4 @@
-//! Seeds that must end well, the same seed twice, and the known mistakes.
+//! Integration tests of the simulator: fixed seeds pass, runs are deterministic, and known bugs are detected.
 
 use zk_core::Bugs;
 use zk_sim::{Counts, Operation, RunConfig, run_seed, search};
@@ -18,7 +18,7 @@ fn config(seed: u64, servers: u8) -> RunConfig {
     }
 }
 
-/// Runs one seed; the failure names the command that repeats it.
+/// Runs one seed and returns its statistics. On a violation, panics with the command that replays it.
 #[track_caller]
 fn check(config: &RunConfig) -> Counts {
     let command = format!(
@@ -76,7 +76,7 @@ fn seeds_with_reconfigurations_end_well() {
     }
 }
 
-/// The leader holds back a write of a local session, whose client then closes the session.
+/// Regression seed: the leader defers a write of a local session, and the client then closes that session.
 #[test]
 fn a_write_that_waits_is_not_overtaken_by_the_close_of_its_local_session() {
     let report = run_seed(&RunConfig {
@@ -110,7 +110,7 @@ fn known_mistakes_of_reconfigurations_break_the_invariant_that_names_them() {
     }
 }
 
-/// The mistakes that nearly every seed finds; `quorate-sim bugs` looks for all of them.
+/// Covers only the bugs that nearly every seed detects. `quorate-sim bugs` checks all known bugs.
 #[test]
 fn known_mistakes_break_the_invariant_that_names_them() {
     for (bug, invariant) in [
@@ -142,7 +142,7 @@ fn a_drill_costs_no_more_than_it_may() {
     }
 }
 
-/// Nothing else would notice them: no write is lost, and the ensemble comes back.
+/// Only the `failover` invariant detects these bugs, since no write is lost and the ensemble recovers.
 #[test]
 fn mistakes_that_cost_the_leader_are_found_by_drills() {
     for bug in ["synced_followers_not_counted", "own_pause_is_silence"] {
