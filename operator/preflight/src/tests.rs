@@ -1,4 +1,4 @@
-//! Installations that are arranged like those of common charts and operators.
+//! Tests the pre-migration inspection on installations modelled after common ZooKeeper Helm charts and operators.
 
 use serde_json::{Value, from_value, json};
 

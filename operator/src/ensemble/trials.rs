@@ -1,15 +1,13 @@
-//! Whole operators against an API server, a cluster and servers that are made up, in virtual time: each
-//! call to the outside may be the last one of an operator, may fail, or may hang until another operator
-//! works. Whatever happens, it comes to be as wished, and a `Witness` that knows nothing of the operator
-//! finds nothing wrong on the way.
+//! Simulation tests that run the whole operator against a fake API server, cluster and ZooKeeper servers, in virtual
+//! time. At each external call the operator may crash, get an error, or hang until another operator has taken over. The
+//! ensemble must always converge to its spec, and an `InvariantChecker` that is independent of the operator's logic
+//! must find no violation.
 //!
-//! - `store`: objects as an API server keeps them; `api`: that API server; `answers`: its bad days; `laws`:
-//!   what it refuses;
-//! - `cluster`, `pods`, `volumes`, `issuer`: the controllers and kubelets; `members`: the way to the servers, which are those
-//!   of the planner's random tests; `old`: an ensemble that is migrated;
-//! - `instance_id`: one process of the operator; `scenario`: lives one after the other until all wishes are true;
-//! - `killed`, `refused`, `rights`, `stopped`, `loops`, `settings`, `credentials`, `refused_objects`, `tried_pods`,
-//!   `edited`, `neighbours`, `upgrades`, `recreated`, `migrated`: the tests.
+//! - Fake API server: `api`, `store` (object storage), `api_faults` (random errors), `admission` (rejections).
+//! - Fake controllers and kubelets: `cluster`, `pods`, `volumes`, `issuer`.
+//! - Fake servers: `members` (backed by the model of the planner's random tests), `old_ensemble` (a migration source).
+//! - Harness: `process` (one operator process), `scenario` (successive processes until convergence), `invariants`.
+//! - All other modules contain tests.
 
 mod answers;
 mod api;
@@ -46,14 +44,14 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use cluster::Cluster;
 
-/// Namespace of the ensemble and, to have one name less, of the operators.
+/// Namespace of the ensemble. For simplicity, the operators run in it too.
 const NAMESPACE: &str = "default";
 
-/// Name of the ensemble.
+/// Name of the `ZkEnsemble` under test.
 const NAME: &str = "demo";
 
 thread_local! {
-    /// How far the time of a test is ahead of the real one, seconds. Each test has a thread of its own.
+    /// Offset of the virtual clock from real time, in seconds. Thread-local because each test runs on its own thread.
     static AHEAD_S: Cell<i64> = const { Cell::new(0) };
 }
 
@@ -62,7 +60,7 @@ fn clock() -> Timestamp {
     Timestamp::now() + SignedDuration::from_secs(AHEAD_S.get())
 }
 
-/// A cluster that several have a hand in.
+/// A shared handle to the fake cluster.
 #[derive(Clone)]
 struct World(Arc<Mutex<Cluster>>);
 

@@ -1,4 +1,4 @@
-//! What is scraped is what the status says, for as long as it says so.
+//! Tests that the operator's metrics match the status of each ensemble, and that stale series are removed.
 
 use super::*;
 use crate::ensemble::observe::Observed;

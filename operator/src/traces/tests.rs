@@ -1,4 +1,4 @@
-//! Traces of a reconcile, as a collector gets them.
+//! Tests the spans that a reconcile exports to a trace collector.
 
 use std::net::IpAddr;
 use std::time::Duration;

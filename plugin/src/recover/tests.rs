@@ -1,3 +1,4 @@
+//! Tests `kubectl quorate recover`: the table of surviving data, the choice of the source voter, and progress tracking.
 use serde_json::json;
 
 use super::*;

@@ -1,5 +1,5 @@
-//! Drawings of made-up ensembles, compared with the files in `tree/golden/`. `QUORATE_BLESS=1` writes
-//! these anew; read them before they are committed.
+//! Golden tests that render fake ensembles as trees and compare them with the files in `tree/golden/`.
+//! `QUORATE_BLESS=1` regenerates the files; review them before committing.
 
 use super::draw;
 use crate::view::made_up::{MadeUp, healthy};

@@ -1,4 +1,4 @@
-//! Tests of the whole crate, with a simulated server and a store that has faults.
+//! End-to-end tests of the backup crate, with a simulated server and a fault-injecting object store.
 
 mod agents;
 mod days;

@@ -1,13 +1,13 @@
-//! A data directory that lives as long as one run, in memory where the machine allows it.
+//! A temporary data directory for one fuzz input, placed in `/dev/shm` if that exists.
 
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-/// The folder in it that has the files.
+/// The subdirectory of `dataDir` that holds snapshots and logs.
 const SUBDIR: &str = "version-2";
 
-/// Removed when dropped.
+/// A temporary data directory that is removed on drop.
 pub(crate) struct DataDir(TempDir);
 
 impl DataDir {

@@ -1,12 +1,12 @@
-//! What hostile bytes meet: one target per decoder.
+//! Fuzz targets for untrusted input, one per decoder.
 //!
 //! ```text
-//!   bytes --> target --> decoder --> the value, written again, must be read as the same value
+//!   bytes --> target --> decoder --> value, which must survive an encode/decode round trip
 //! ```
-//! A target takes any bytes and returns; that it panics, hangs or allocates without bound is what is
-//! looked for. The same targets run in two ways: `tests/pinned.rs` gives each of them the inputs that
-//! once broke something and some seconds of seeded noise, on any toolchain; `libfuzzer/` is a package
-//! of its own that searches with coverage (`./run fuzz`).
+//!
+//! A target must return for any input: a panic, a hang or an unbounded allocation is a bug. The targets run in two
+//! ways. `tests/pinned.rs` replays past failures and a few seconds of seeded mutations, on any toolchain. `libfuzzer/`
+//! is a separate package for coverage-guided fuzzing (`./run fuzz`).
 
 mod dir;
 mod noise;
@@ -14,18 +14,18 @@ mod targets;
 
 pub use noise::Noise;
 
-/// A decoder under test.
+/// A fuzz target: a decoder under test, and its seed corpus.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
-    /// How it is called on the command line; also its folder under `pinned/`.
+    /// The target's name on the command line, and its directory under `pinned/`.
     pub name: &'static str,
-    /// Gives it the bytes.
+    /// Runs the decoder on one input.
     pub run: fn(&[u8]),
-    /// Well-formed inputs to start from.
+    /// Returns well-formed inputs for the seed corpus.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: &[Target] = &[
     targets::client::CONNECT,
     targets::client::REQUEST,

@@ -1,9 +1,9 @@
-//! Seeded damage: cut, spliced and overwritten seeds, for machines without a fuzzer.
+//! A deterministic mutator that truncates, splices and overwrites seed inputs, for runs without libFuzzer.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// Numbers that decoders stumble over.
+/// Big-endian 32-bit boundary values that tend to break decoders.
 const NASTY: [[u8; 4]; 8] = [
     [0xff; 4],
     [0x80, 0, 0, 0],
@@ -15,7 +15,7 @@ const NASTY: [[u8; 4]; 8] = [
     [0, 0, 0xff, 0xff],
 ];
 
-/// An endless source of damaged inputs.
+/// Generates an endless, reproducible sequence of mutated inputs from a seed corpus.
 #[derive(Debug)]
 pub struct Noise {
     dice: ChaCha8Rng,

@@ -1,4 +1,5 @@
-//! The targets, by what the bytes are: a client's, a peer's, a file's, a person's.
+//! The fuzz targets, grouped by the source of the input (clients, peers, data files, configuration, Kerberos), and
+//! their shared helpers.
 
 pub(crate) mod client;
 pub(crate) mod config;
@@ -9,7 +10,7 @@ pub(crate) mod server;
 
 use bytes::Bytes;
 
-/// The longest string or buffer that a decoder may take, bytes.
+/// Maximum length of a string or buffer that a decoder accepts, in bytes.
 const FIELD_LEN_MAX: usize = 1 << 20;
 
 /// Splits an input at lengths that are in it: one byte each, 255 for a longer piece of two bytes.

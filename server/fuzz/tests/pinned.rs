@@ -1,10 +1,10 @@
-//! What once broke a decoder breaks it no more, and some thousand damaged inputs do not either.
+//! Runs the fuzz targets on the regression inputs in `pinned/`, and on a few thousand mutated seeds each.
 
 use std::path::Path;
 
 use zk_fuzz::{Noise, TARGETS};
 
-/// Damaged inputs per target; a target that opens a directory for each takes some 0.1 ms for one.
+/// Number of mutated inputs per target. Targets that create a directory take about 0.1 ms per input.
 const ROUNDS: usize = 3000;
 
 #[test]

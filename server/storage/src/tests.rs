@@ -1,4 +1,4 @@
-//! Scenarios over the whole crate, and what they share: a state that is nothing but its own history.
+//! Tests of the whole storage crate, and their shared helpers. The state under test is just the list of applied zxids.
 
 mod bounds;
 mod crash;
@@ -57,7 +57,7 @@ pub(crate) fn body(history: &[Zxid]) -> Bytes {
     w.finish()
 }
 
-/// Collects the history.
+/// A recovery sink that collects the zxids of the recovered history.
 #[derive(Debug, Default)]
 struct History(Vec<Zxid>);
 
@@ -117,7 +117,7 @@ fn log<F: Fs>(storage: &mut Storage<F>, zxids: &[Zxid]) {
     storage.flush().unwrap();
 }
 
-/// A reproducible source of choices (splitmix64).
+/// A SplitMix64 pseudo-random number generator.
 #[derive(Debug, Clone)]
 struct Choices(u64);
 

@@ -1,4 +1,4 @@
-//! Traces against a collector on loopback.
+//! Tests trace export to a collector on loopback, including TLS and an unavailable collector.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The book is complete, and a reader who follows its links gets somewhere.
+//! Tests that the documentation book includes every page and has no broken links.
 
 use std::fs;
 

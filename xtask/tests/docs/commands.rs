@@ -1,4 +1,5 @@
-//! Each command in the pages is run, or one that there is.
+//! Checks the commands in the documentation: each is either executed or validated against the programs of this
+//! checkout.
 
 use quorate_e2e::docs::blocks::{self, Block, Place, Treatment};
 use quorate_e2e::docs::place::Workplace;

@@ -1,9 +1,9 @@
-//! Each row of `docs/differences.md` names the tests that hold it, in a comment at its end with `; ` between them, and
-//! these are there.
+//! Checks that each row of `docs/differences.md` cites tests that exist. The tests are listed in an HTML comment at the
+//! end of the row, separated by `; `.
 //!
-//! A test is named by its file, from the root of the checkout, and what stands in it, with `::` between them: the
-//! function of a test in Rust; the name of a scenario in a text file; a mistake that the
-//! simulator must find, in the list of the core; a command of a page that is run.
+//! A citation has the form `PATH::NAME`, with the path relative to the repository root. The name is a Rust test
+//! function, a scenario in a text file, an injected bug in `server/core/src/bugs.rs` that the simulator must find, or a
+//! command on an executed documentation page.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,14 +17,14 @@ const PAGE: &str = "docs/differences.md";
 const PROTOCOL_SCENARIOS: &str = "server/core/tests/scenarios";
 const MISTAKES: &str = "server/core/src/bugs.rs";
 
-/// A row of a table.
+/// A row of a Markdown table.
 #[derive(Debug, Default)]
 struct Row {
-    /// What its first cell says.
+    /// The text of the row's first cell.
     what: String,
-    /// How many cells it has.
+    /// The number of cells in the row.
     cells: usize,
-    /// The tests in its last comment.
+    /// The tests that the row's last HTML comment cites.
     tests: Vec<String>,
 }
 

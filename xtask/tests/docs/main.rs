@@ -1,4 +1,5 @@
-//! The pages for people: the book that they make, and the commands in them; and the terms in all texts for users.
+//! Tests of the user documentation: the book and its links, its commands, its cited tests, released names, and the
+//! terminology of user-facing text.
 
 mod book;
 mod commands;

@@ -1,4 +1,5 @@
-//! The released names in `e2e/released` still exist. The server's own tests cover its routes, metrics and files.
+//! Checks that the released flags, fields, settings and metrics listed in `e2e/released` still exist. The server's own
+//! tests cover its routes, metrics and files.
 
 use std::process::Command;
 

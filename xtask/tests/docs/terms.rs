@@ -1,4 +1,4 @@
-//! Texts for users have the project's terms.
+//! Checks that user-facing text uses the project's terminology, and tests the checker itself.
 
 use xtask::docs::{root, terms};
 

@@ -1,6 +1,7 @@
-//! Runs each drop-in image as a container runtime would: in its root file system, with its user, variables and command.
+//! Runs each drop-in image as a container runtime would: in its root file system, with its user, environment and
+//! command.
 //!
-//! The checks are in `container.sh`. They need root, and get namespaces of their own.
+//! The checks are in `container.sh`. They need root, and run in their own Linux namespaces.
 
 use std::path::Path;
 use std::process::Command;

@@ -26,7 +26,7 @@ use xtask::release::VERSION;
 
 const REGISTRY: &str = "bin/docker-registry";
 
-/// A user's machine: the downloads and some tools.
+/// A simulated user's machine, with the downloaded release files and command-line tools.
 struct User {
     directory: PathBuf,
     registry: String,

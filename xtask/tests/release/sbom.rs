@@ -1,4 +1,4 @@
-//! The bills of materials have each crate that a binary shows to be in it.
+//! Checks that each binary's SBOM lists every crate whose source paths appear in the binary.
 
 use std::collections::BTreeSet;
 use std::fs;

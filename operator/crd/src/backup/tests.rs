@@ -1,4 +1,4 @@
-//! The CEL rules about backups, run as the API server would run them.
+//! Tests the CRD's CEL validation rules for backups and restores, evaluated as the API server would evaluate them.
 
 use kube::core::cel::{validate_cel, validate_cel_update};
 

@@ -1,4 +1,4 @@
-//! The CEL rules, run as the API server would run them.
+//! Tests the CRD's CEL validation rules on create and update, evaluated as the API server would evaluate them.
 
 mod connections;
 

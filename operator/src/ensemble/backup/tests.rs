@@ -1,4 +1,4 @@
-//! What is said of backups, and when the record of them is written anew.
+//! Tests the `BackupHealthy` condition, and when the backup record in the status is updated.
 
 use quorate_admin::BackupPage;
 

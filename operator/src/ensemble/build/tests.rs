@@ -1,4 +1,4 @@
-//! What must be in the objects, checked in the JSON that goes to the API server.
+//! Tests the Kubernetes objects built for an ensemble, by checking the JSON that is sent to the API server.
 
 mod tls;
 

@@ -1,4 +1,4 @@
-//! When something is made, that what is made is good, and what is said about it.
+//! Tests certificate issuance, renewal and CA rotation, and the `CertificatesValid` condition.
 
 use std::collections::BTreeSet;
 

@@ -1,13 +1,14 @@
-//! Random tests of the planner over a simulated cluster: looks that are old when they are acted upon,
-//! operators that stop anywhere or do not know that they were replaced, servers, pods, nodes and volumes
-//! that go, people who change their minds. Whatever happens,
+//! Randomized tests of the planner on a simulated cluster. Operators act on stale observations, stop at any point, or
+//! keep running after they were replaced. Servers, pods, nodes and volumes fail, and users keep changing the spec.
 //!
-//! - nothing acknowledged is lost (`servers.rs` checks each election), but for what a person gave up when no quorum
-//!   had data any more,
-//! - no two voters are away because the operator restarted them,
-//! - no more observers are away by its doing than may be,
-//! - every member has a place for its pod,
-//! - and when nothing disturbs any more, everything comes to be as wished, and then rests.
+//! The tests check these invariants:
+//!
+//! - No acknowledged write is lost (`servers.rs` checks each election), unless a user requested a recovery after the
+//!   data of a quorum was lost.
+//! - The operator's restarts never make two voters unavailable at once.
+//! - The operator's restarts never make more observers unavailable than allowed.
+//! - The StatefulSet has a replica for every member.
+//! - Once faults stop, the ensemble converges to its spec and the planner becomes idle.
 
 pub(in crate::ensemble) mod dice;
 mod mutants;
@@ -29,19 +30,20 @@ use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;
 
-/// Random tests in a run of the unit tests; `QUORATE_PLANNER_RUNS` asks for more.
+/// Default number of random runs. `QUORATE_PLANNER_RUNS` overrides it.
 const RUNS: u64 = 3_000;
 
-/// Events of a random test while things go wrong.
+/// Number of events in the fault-injection phase of a run.
 const EVENTS: u64 = 120;
 
-/// Random tests in which each known mistake must be found.
+/// Maximum number of runs within which each mutant planner must be caught.
 const MUTANT_RUNS_MAX: u64 = 10_000;
 
-/// How long a voter may be unavailable in every second random test: a part of a random test's time.
+/// Time after which an unavailable voter is replaced, in the half of the runs that enable replacement. Shorter than a
+/// run.
 const REPLACE_AFTER_S: i64 = 40;
 
-/// Rounds without a disturbance in which everything must be as wished.
+/// Maximum number of fault-free rounds within which the ensemble must converge to its spec.
 const ROUNDS_MAX: u32 = 400;
 
 /// Looks at the world as it is, and plans by that.
@@ -54,7 +56,7 @@ fn look(world: &World, dice: &mut Dice, silent_percent: u64) -> (Observed, Plan)
     (observed, plan)
 }
 
-/// An operator in the middle of a reconcile.
+/// A simulated operator that executes a reconcile in stages, so that other events can interleave.
 #[derive(Default)]
 struct Operator {
     mutant: Option<Mutant>,

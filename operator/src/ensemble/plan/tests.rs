@@ -1,4 +1,4 @@
-//! Tables of "observation in, step and conditions out".
+//! Table-driven tests of the planner that map an observed state to the expected step and conditions.
 
 use quorate_crd::condition_type::{
     CERTIFICATES_VALID, DEGRADED, PROGRESSING, QUORUM_AVAILABLE, READY,

@@ -1,3 +1,4 @@
+//! Tests how a recreated ensemble adopts the volumes that were retained from a deleted ensemble.
 use super::*;
 use crate::fixtures::{ensemble, healthy, valid, volume};
 use crate::members::ConfigVersion;

@@ -1,4 +1,5 @@
-//! Status keeps still while nothing changes, and keeps transition times.
+//! Tests the `ZkEnsemble` status: its content, its stability while nothing changes, and the transition times of
+//! conditions.
 
 use super::*;
 use crate::ensemble::observe;

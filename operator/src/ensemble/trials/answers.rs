@@ -1,30 +1,30 @@
-//! The bad days of an API server: it answers 409, 429 and 500, cuts connections before or after it did
-//! what it was asked for, and is away for a while.
+//! Fault injection for the fake API server: 409, 429, 500 and 503 responses, connections that drop before or after the
+//! request is executed, and temporary outages.
 
 use crate::ensemble::plan::random_tests::dice::Dice;
 
-/// What becomes of a request.
+/// The outcome that the fault injector chooses for an API request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is done and answered.
+    /// The request is executed and answered normally.
     Answered,
-    /// It is not done.
+    /// The request is not executed and fails with this HTTP status.
     Refused(u16),
-    /// It is done, and the answer is another one.
+    /// The request is executed, but the response has this HTTP error status.
     DoneAndRefused(u16),
-    /// It is not done, and nothing comes back.
+    /// The connection drops before the request is executed.
     Cut,
-    /// It is done, and nothing comes back.
+    /// The connection drops after the request is executed.
     DoneAndCut,
 }
 
-/// What goes wrong, by dice.
+/// Chooses at random which API requests fail, and how.
 #[derive(Clone, Debug)]
 pub(super) struct Answers {
     dice: Dice,
-    /// Of a hundred requests so many go wrong.
+    /// Percentage of requests that fail.
     percent: u64,
-    /// Requests for which it is still away.
+    /// Number of requests that will still fail in the current outage.
     away: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The made-up API server: requests to a `Store`, pods and nodes.
+//! The fake Kubernetes API server: a tower service that serves objects from a `Store`, and the simulated pods and
+//! nodes.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -22,10 +23,10 @@ use super::{NAMESPACE, World};
 use crate::calls::Target;
 use crate::failpoints::{FailpointLayer, Failpoints};
 
-/// How long a watch is open; nothing ever comes of it, and the caller looks again by itself.
+/// Time for which a watch request stays open. It never yields an event, so the caller has to poll.
 const WATCH: Duration = Duration::from_millis(10);
 
-/// The way of one operator to the API server.
+/// A tower service that connects one operator's Kubernetes client to the fake API server.
 #[derive(Clone)]
 struct Way {
     world: World,

@@ -1,5 +1,5 @@
-//! The made-up cluster: what the controllers, the kubelets and the servers do, and what is asked of the
-//! API server about them.
+//! The fake cluster: simulates the Kubernetes controllers, the kubelets and the ZooKeeper servers, and answers API
+//! requests about them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque, hash_map::DefaultHasher};
 use std::hash::{Hash, Hasher};
@@ -23,37 +23,37 @@ use crate::members::{
     ConfigVersion, Credential, History, MemberReport, ReportedConfig, ReportedRole,
 };
 
-/// Seconds for which a pod that is deleted may stay.
+/// Termination grace period of a deleted pod, in seconds.
 const GRACE_S: u64 = 8;
 
-/// What a person changes in the spec.
+/// A user's edit to the `ZkEnsemble` spec.
 pub(super) type Wish = fn(&mut Value);
 
-/// The cluster.
+/// The complete state of the fake cluster.
 #[derive(Clone)]
 pub(super) struct Cluster {
     pub(super) store: Store,
     pub(super) pods: BTreeMap<String, Pod>,
     pub(super) servers: Servers,
-    /// Takes the place of `servers` where an ensemble is migrated.
+    /// Replaces `servers` in migration tests.
     pub(super) migration: Option<Migration>,
     pub(super) dice: Dice,
     pub(super) witness: Witness,
     /// StatefulSets that were deleted without their pods.
     pub(super) orphaned: BTreeSet<String>,
-    /// What goes wrong with requests.
+    /// Injects random failures into API requests, if set.
     pub(super) answers: Option<Answers>,
-    /// Whether the servers take settings while they run.
+    /// Whether the servers apply changed settings without a restart.
     pub(super) take_settings: bool,
-    /// What administrators allow of certificates.
+    /// The administrator's restrictions on certificate issuance.
     pub(super) rules: IssuingRules,
-    /// What the API server refuses.
+    /// The admission rules of the fake API server.
     pub(super) laws: Laws,
-    /// What the person will ask for when all is as wished.
+    /// Pending spec edits. The next edit is applied each time the ensemble has converged.
     pub(super) wishes: VecDeque<Wish>,
 }
 
-/// A StatefulSet as its controller sees it.
+/// The fields of a StatefulSet that the fake controller uses.
 struct Set {
     name: String,
     replicas: u8,

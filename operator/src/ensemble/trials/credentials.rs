@@ -1,5 +1,6 @@
-//! The operator gets another key: servers know it by the old password or the new one at any time, wherever an
-//! operator ends, nobody is restarted that takes settings, and no key, password or digest is shown to anybody.
+//! Tests rotation of the operator's key. Wherever the operator crashes, servers accept either its old or its new
+//! password. Servers that reload settings are not restarted, and no key, password or digest appears in logs, events or
+//! the status.
 
 use std::collections::BTreeSet;
 use std::fmt::{Debug, Write as _};
@@ -23,7 +24,7 @@ use crate::failpoints::{Action, Failpoints, Switch};
 use crate::key;
 use crate::members::{Credential, KEY_LEN, RootKey};
 
-/// Name of the Secret with the key.
+/// Name of the Secret that holds the operator's key.
 const SECRET: &str = "quorate-operator-key";
 
 /// An ensemble of one voter at rest, which is to get two more: that needs logins.
@@ -145,7 +146,7 @@ async fn an_operator_that_works_keeps_its_key_beside_the_one_that_it_makes() {
     assert!(refused.to_string().contains("in its field \"key\""));
 }
 
-/// Records all that is logged down to a level.
+/// A tracing subscriber that collects all log output at or above a severity level into a string.
 #[derive(Clone)]
 struct Recorder(Arc<Mutex<String>>, LevelFilter);
 

@@ -1,4 +1,4 @@
-//! Somebody changes objects of the operator by hand: it puts them back, and says what it undid.
+//! Tests that the operator reverts manual edits and deletions of its objects, and reports them in events.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The issuer of the made-up cluster: it signs what it is asked for, and keeps it in a Secret.
+//! A fake cert-manager that stores a self-signed certificate in the Secret of each `Certificate` resource.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::clock;
 use super::cluster::Cluster;
 use super::store::{target, text};
 
-/// Annotation of a Secret: the names in its certificate.
+/// Secret annotation that lists the DNS names in the Secret's certificate.
 const NAMES: &str = "made-up/names";
 
 impl Cluster {

@@ -1,4 +1,4 @@
-//! The operator ends at each failpoint of each operation, early and late, or gets an error there.
+//! Tests that each operation completes if the operator crashes or gets an error at any failpoint, early or midway.
 
 use super::World;
 use super::scenario::{OPERATIONS, Operation, Reached, outcome, tell};

@@ -1,14 +1,14 @@
-//! What the made-up API server does not take, worded as a real one does, and who else owns fields there.
+//! Admission control and field ownership of the fake API server. Rejections are worded like those of a real API server.
 
 use serde_json::{Value, json};
 
 use super::store::Store;
 use crate::calls::Target;
 
-/// Looks at a request before anything comes of it; a refusal if it is not taken.
+/// Checks an API request before it is executed, and returns a `Status` object if the request is rejected.
 pub(super) type Law = fn(&Target, &Value) -> Option<Value>;
 
-/// A field that somebody changed by hand, and owns since.
+/// A manual edit, which makes `manager` the owner of the field at `pointer`.
 #[derive(Clone)]
 struct Edit {
     resource: String,
@@ -17,19 +17,20 @@ struct Edit {
     manager: String,
 }
 
-/// All that stands between a request and what it asks for.
+/// The admission rules and field ownership that can make the fake API server reject a request.
 #[derive(Clone, Default)]
 pub(super) struct Laws {
-    /// What is not taken.
+    /// The rule that selects the requests to reject.
     pub(super) refuses: Option<Law>,
     edits: Vec<Edit>,
-    /// Whether the controller of StatefulSets makes no pods: it is refused what it needs for them.
+    /// Whether the StatefulSet controller fails to create pods because its own requests are rejected.
     pub(super) keeps_pods_away: bool,
-    /// Whether that controller is in its backoff after failures: it creates no pods until a StatefulSet is patched.
+    /// Whether the StatefulSet controller is backing off after failures: it creates no pods until a StatefulSet is
+    /// patched.
     pub(super) backs_off: bool,
     /// Whether the chart's admission policy for migrations is missing.
     pub(super) lacks_fence: bool,
-    /// Pods that were tried by a dry run.
+    /// The pods that were submitted as dry runs.
     pub(super) tried: Vec<Value>,
 }
 

@@ -1,4 +1,5 @@
-//! Every failpoint is reached: by the operations, or by the calls of the caches that wake reconciles.
+//! Checks that every failpoint is reached, either by a simulated operation or by the list and watch calls of the
+//! controller's caches.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

@@ -1,4 +1,4 @@
-//! The way of one operator to the made-up servers.
+//! An implementation of `Members` that connects an operator to the simulated servers.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -13,10 +13,10 @@ use crate::members::{
     Undone, VoteRequest,
 };
 
-/// What is reported of an operator that a server does not know.
+/// Event log message for a server that rejects the operator's credential.
 pub(super) const STRANGER: &str = "the operator is a stranger";
 
-/// The servers, as one operator reaches them.
+/// One operator's client for the simulated servers.
 pub(super) struct Connections {
     pub(super) world: World,
     pub(super) caller: String,

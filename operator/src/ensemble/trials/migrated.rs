@@ -1,4 +1,5 @@
-//! An ensemble is migrated there, back and there again, while operators end at the calls of a migration.
+//! Tests a migration, its rollback and a second migration, with the operator crashing at the migration's external
+//! calls.
 
 use serde_json::{Value, json};
 
@@ -11,7 +12,7 @@ use super::store::target;
 use super::{NAME, World, clock};
 use crate::failpoints::{Action, Failpoints, Switch};
 
-/// Enough for three votes to move.
+/// Number of reconciles that is enough to move three votes between the old and the new servers.
 const RECONCILES: u32 = 14;
 
 const CALLS: [&str; 5] = [
@@ -22,7 +23,7 @@ const CALLS: [&str; 5] = [
     "reconfigure-server",
 ];
 
-/// The old client Service. The headless one is called like the StatefulSet.
+/// Name of the old client Service. The old headless Service has the name of the StatefulSet.
 const CLIENTS: &str = "clients";
 
 fn world() -> World {

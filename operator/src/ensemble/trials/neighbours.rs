@@ -1,4 +1,4 @@
-//! Two operators that do not know of each other, each with a Lease of its own, in one namespace.
+//! Tests two independent operators, each with its own Lease, that watch the same namespace.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::ensemble::{Context, reconcile};
 use crate::failpoints::{FailpointMembers, Failpoints};
 use crate::key;
 
-/// Rounds of two minutes and a half.
+/// Number of reconcile rounds, 3 s apart, that make up 150 s of virtual time.
 const ROUNDS: u32 = 50;
 
 pub(super) type Operator = Context<FailpointMembers<Connections>>;

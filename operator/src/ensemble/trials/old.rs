@@ -1,5 +1,5 @@
-//! The made-up ensemble that is migrated, and what the new servers do meanwhile. Its pods follow their StatefulSet at
-//! once, and server 1 leads.
+//! A fake Apache ZooKeeper ensemble that is being migrated, and the votes of the new servers meanwhile. Its pods track
+//! their StatefulSet without delay, and server 1 is the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ use crate::members::{
     ConfigVersion, MemberReport, OldReport, ReportedMigration, VoteAction, VoteRequest,
 };
 
-/// Name of its StatefulSet and of its Service.
+/// Name of the old StatefulSet and of its headless Service.
 pub(super) const OLD: &str = "zookeeper";
 
 const IDS: [u8; 3] = [1, 2, 3];
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Migration {
-    /// Ids of the old servers that run.
+    /// Ids of the old servers that are running.
     pub(super) old: BTreeSet<u8>,
     version: u32,
     /// Ids of the new servers that vote.

@@ -1,17 +1,17 @@
-//! The pods of the made-up cluster.
+//! The pods of the fake cluster, with their readiness and their representation as API objects.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// A pod and what the kubelet knows of it. Times are in seconds.
+/// A fake pod and its kubelet state. Times are in seconds.
 #[derive(Clone)]
 pub(super) struct Pod {
     pub(super) name: String,
     pub(super) uid: String,
-    /// Name of its StatefulSet.
+    /// Name of the StatefulSet that owns the pod.
     pub(super) set: String,
-    /// Id of the server in it.
+    /// Id of the server that runs in the pod.
     pub(super) server_id: u8,
     pub(super) revision: String,
     pub(super) labels: Value,
@@ -20,9 +20,9 @@ pub(super) struct Pod {
     pub(super) ready_since: Option<i64>,
     pub(super) unready_since: i64,
     pub(super) ends_at: Option<i64>,
-    /// The revision of the settings in the file that the kubelet brought.
+    /// Revision of the settings file that the kubelet has mounted into the pod.
     pub(super) settings: Option<String>,
-    /// What its server knows the operator by.
+    /// The password digest with which the pod's server authenticates the operator.
     pub(super) digest: Option<String>,
 }
 

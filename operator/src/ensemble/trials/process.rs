@@ -1,4 +1,4 @@
-//! One process of the operator, from its start to its end.
+//! Runs one simulated operator process, from acquiring the Lease until it converges, crashes or loses the Lease.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, resume_unwind};
@@ -22,30 +22,30 @@ use crate::leadership::Leadership;
 use crate::metrics::Metrics;
 use crate::traces::ReconcileTraces;
 
-/// Interval of reconciles, seconds.
+/// Virtual time between reconciles, in seconds.
 const RECONCILE_INTERVAL_S: i64 = 3;
 
-/// Reconciles at rest after which nothing more comes.
+/// The ensemble counts as converged after more than this many consecutive idle reconciles.
 const RESTS_FOR: u32 = 2;
 
-/// Real time for one try to have the Lease.
+/// Timeout, in real time, of one attempt to acquire the Lease.
 const ACQUIRE_WITHIN: Duration = Duration::from_millis(20);
 
-/// Tries to have it.
+/// Maximum number of attempts to acquire the Lease.
 const ACQUIRE_MAX: u32 = 40;
 
-/// How a process ended.
+/// The reason why a simulated operator process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// All wishes are true.
+    /// The ensemble has converged after all spec edits.
     Rests,
-    /// At a failpoint.
+    /// The process was killed at a failpoint.
     Killed,
-    /// It lost the Lease.
+    /// The process lost the Lease.
     Lost,
-    /// It could not start.
+    /// The process failed to start.
     Failed(String),
-    /// After so many reconciles as it was given.
+    /// The process used up its allowed number of reconciles.
     Exhausted,
 }
 

@@ -1,4 +1,4 @@
-//! An ensemble is deleted and created again: it continues on the volumes that stayed.
+//! Tests that an ensemble that is deleted and recreated keeps its data, by adopting the retained volumes.
 
 use quorate_crd::condition_type::DEGRADED;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use super::witness::Witness;
 use super::{NAME, World, clock};
 use crate::ensemble::trials::refused_objects::condition;
 
-/// What Kubernetes deletes with an ensemble.
+/// The resource types that Kubernetes garbage-collects when an ensemble is deleted.
 const OWNED: [&str; 4] = [
     "statefulsets",
     "services",

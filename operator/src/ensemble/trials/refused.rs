@@ -1,13 +1,14 @@
-//! The API server answers with refusals, cuts connections and goes away, at random.
+//! Tests that each operation completes although the API server randomly returns errors, drops connections and has
+//! outages.
 
 use super::World;
 use super::answers::Answers;
 use super::scenario::{OPERATIONS, outcome, tell};
 
-/// Seeds for each operation; `QUORATE_SEED` chooses another one alone.
+/// Number of seeds per operation. `QUORATE_SEED` selects a single seed instead.
 const SEEDS: u64 = 4;
 
-/// Of a hundred requests so many go wrong.
+/// Percentage of API requests that fail.
 const PERCENT: u64 = 4;
 
 fn seeds() -> Vec<u64> {

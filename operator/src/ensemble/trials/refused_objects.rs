@@ -1,5 +1,5 @@
-//! Objects that the API server refuses: the status says what was found all the same, and which object is refused,
-//! why, and what to do. It says so no more when the cause is gone.
+//! Tests objects that the API server rejects. The status still reports the observed state, and names the object, the
+//! cause and the remedy until the cause is gone.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use super::{NAME, World};
 use crate::calls::Target;
 use crate::failpoints::Failpoints;
 
-/// Reconciles in which everything has to be said: some ten seconds.
+/// Number of reconciles, 3 s apart, within which the status must report a rejection.
 const SOON: u32 = 5;
 
 fn is(target: &Target, verb: &str, resource: &str) -> bool {

@@ -1,5 +1,5 @@
-//! What somebody gets who may create ensembles and nothing else: no Secret that is not for servers, and no
-//! certificate that administrators let nobody ask for.
+//! Tests that the permission to create a `ZkEnsemble` does not escalate privileges: it gives no access to Secrets that
+//! are not meant for servers, or to certificates that the administrator's rules forbid.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use super::{NAME, World, clock};
 use crate::ensemble::validate::issuing::IssuingRules;
 use crate::failpoints::Failpoints;
 
-/// Reconciles after which nothing more comes where something is refused.
+/// Number of reconciles after which an ensemble with a refused spec has settled.
 const RECONCILES: u32 = 12;
 
 /// A new ensemble of one voter with this TLS.

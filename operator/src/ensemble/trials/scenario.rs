@@ -1,4 +1,4 @@
-//! What people ask for, and operators one after the other until it is so.
+//! Defines the simulated operations, and runs each with successive operator processes until the ensemble converges.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,21 @@ use super::{NAME, World};
 use crate::failpoints::{Failpoints, Site, Switch};
 use crate::fixtures::{backup, from_backup};
 
-/// Reconciles of one process in which all wishes must come true.
+/// Maximum number of reconciles within which one process must make the ensemble converge.
 const RECONCILES_MAX: u32 = 600;
 
-/// Processes that may end before all wishes are true.
+/// Maximum number of operator processes in one scenario.
 const PROCESSES_MAX: u32 = 60;
 
-/// An ensemble to begin with, and what is asked for one after the other.
+/// A test scenario: an initial ensemble and a sequence of spec edits.
 #[derive(Clone, Copy)]
 pub(super) struct Operation {
     pub(super) name: &'static str,
-    /// Voters at the beginning.
+    /// Initial number of voters.
     replicas: i32,
-    /// Whether the ensemble is there and at rest at the beginning.
+    /// Whether the ensemble is already bootstrapped and idle when the scenario starts.
     formed: bool,
-    /// Whether it begins with a backup.
+    /// Whether the ensemble is bootstrapped from a backup.
     restored: bool,
     wishes: &'static [Wish],
 }
@@ -39,7 +39,7 @@ fn observers(spec: &mut Value, replicas: i32, zones: &[&str]) {
     spec["observers"] = json!({"replicas": replicas, "zones": zones});
 }
 
-/// The operations of an ensemble.
+/// The scenarios that the simulation tests run.
 pub(super) const OPERATIONS: [Operation; 9] = [
     Operation {
         name: "formation",
@@ -176,7 +176,7 @@ fn name_of(object: &Value) -> String {
     text(object, "/metadata/name").to_owned()
 }
 
-/// How often each failpoint was reached by all processes of a scenario.
+/// The number of times that each failpoint was reached, summed over all processes of a scenario.
 pub(super) type Reached = BTreeMap<Site, u32>;
 
 /// Runs operators one after the other until all wishes are true; `switches` tells which failpoints each

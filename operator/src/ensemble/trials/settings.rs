@@ -1,5 +1,5 @@
-//! Settings that servers take while they run come to all of them, and nobody is restarted for it, unless the
-//! servers take none.
+//! Tests that runtime settings reach all servers without a restart, and that servers that cannot reload settings are
+//! restarted.
 
 use std::collections::BTreeSet;
 

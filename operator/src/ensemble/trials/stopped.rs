@@ -1,5 +1,5 @@
-//! Two operators at once: a call of the first hangs until its Lease has run out and the second works, and
-//! then comes back.
+//! Tests overlapping operators: a call of the first hangs until its Lease has expired and a second has taken over, and
+//! then returns.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use super::process::{End, live};
 use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
 use crate::failpoints::{Action, Barrier, Failpoints, Site, Switch, When};
 
-/// Reconciles of the second operator while the first one hangs.
+/// Number of reconciles that the second operator runs while the first hangs.
 const MEANWHILE: u32 = 3;
 
-/// Reconciles of the first operator, if it is not stopped.
+/// Maximum number of reconciles of the first operator.
 const MAX: u32 = 600;
 
 /// A call that only the holder of the Lease may make. On the way it is not asked whether it still is:

@@ -1,4 +1,4 @@
-//! Objects as an API server keeps them: with versions, preconditions, and one owner of fields.
+//! The object storage of the fake API server, with resource versions, preconditions and a single field manager.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::NAMESPACE;
 use crate::calls::Target;
 
-/// An object, or the HTTP status of a refusal.
+/// The response to an API request: an object, or an HTTP error status.
 pub(super) type Answer = Result<Value, u16>;
 
-/// What is on record at an object, and not its author's to say.
+/// The metadata fields that the API server manages and that clients cannot set.
 const RECORDED: [&str; 4] = ["uid", "creationTimestamp", "generation", "resourceVersion"];
 
-/// All objects by resource and name; there is one namespace.
+/// All API objects, by resource type and name. There is only one namespace.
 #[derive(Clone, Default)]
 pub(super) struct Store {
     objects: BTreeMap<(String, String), Value>,

@@ -1,4 +1,5 @@
-//! Templates that no pod can be made of: no server that works is taken away for them.
+//! Tests the dry run of pod templates: the operator deletes no working pod if the API server would reject its
+//! replacement.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use super::scenario::{OPERATIONS, lease_runs_out, tell};
 use crate::calls::Target;
 use crate::failpoints::Failpoints;
 
-/// Reconciles in which the first pod would be gone.
+/// Number of reconciles within which a rolling restart would have deleted its first pod.
 const RECONCILES: u32 = 15;
 
 fn tries(target: &Target) -> bool {

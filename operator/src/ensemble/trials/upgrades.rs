@@ -1,5 +1,4 @@
-//! Another operator of the same Lease comes, as by an upgrade: servers are restarted where their image is another
-//! one, and one ensemble at a time.
+//! Tests operator upgrades: servers are restarted only if their image changes, and only one ensemble at a time.
 
 use serde_json::json;
 
@@ -14,7 +13,7 @@ use crate::fixtures::valid;
 const BEFORE: &str = "registry.example/quorate:1";
 const AFTER: &str = "registry.example/quorate:2";
 
-/// Rounds in which an ensemble of three is restarted.
+/// Number of reconcile rounds that is enough for a rolling restart of three voters.
 const ROUNDS: u32 = 60;
 
 /// An ensemble at rest that an operator with the earlier image has made.

@@ -1,5 +1,5 @@
-//! The volumes of the made-up cluster: claims that StatefulSets make for their pods, and a driver that
-//! lets them grow.
+//! The storage of the fake cluster: creates claims from StatefulSet templates, and expands volumes to the requested
+//! size.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Who looks at the cluster, and at what is asked of it, and knows nothing of the operator.
+//! Checks safety invariants from the fake cluster's state and the calls that it receives, independently of the
+//! operator's logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,20 +7,20 @@ use serde_json::Value;
 
 use crate::ensemble::membership::VOTER_ID_MAX;
 
-/// What was seen, and the first thing that must not be.
+/// Records the events of a simulation and its first invariant violation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Witness {
-    /// What happened, for whoever has to understand a test that failed.
+    /// Event log for debugging a failed test.
     pub(super) scenario: Vec<String>,
     pub(super) wrong: Option<String>,
-    /// Servers that somebody took away while they took part, and that do not again yet.
+    /// Servers that were deleted while they were serving and that are not back yet.
     away: BTreeSet<u8>,
-    /// Number of observers that the largest wish since they were all there asked for.
+    /// The largest desired observer count since `away` was last empty.
     observers: usize,
-    /// The last record of each kind that may only go one way.
+    /// Whether the last written status had a completed bootstrap. Like `version`, this must never go back.
     formed: bool,
     version: u64,
-    /// Lives of servers that were informed that their ensemble begins.
+    /// For each server that received a bootstrap request, the instance id that the request named.
     reported: BTreeMap<u8, String>,
 }
 

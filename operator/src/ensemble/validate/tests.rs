@@ -1,4 +1,4 @@
-//! What is refused before anything is done by it, and what is read from the status.
+//! Tests the operator's validation of the spec, and its parsing of the records in the status.
 
 use super::*;
 use crate::fixtures::{defaults, ensemble};

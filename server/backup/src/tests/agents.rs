@@ -1,4 +1,4 @@
-//! Which servers, agents and keys may continue a backup.
+//! Tests which servers, agents and encryption keys may continue an existing backup.
 
 use std::time::Duration;
 

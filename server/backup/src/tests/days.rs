@@ -1,4 +1,5 @@
-//! The cost of a backup over many days. `QUORATE_BACKUP_DAYS` sets their number.
+//! Tests that the bytes uploaded per day and the bytes stored stay flat over time. `QUORATE_BACKUP_DAYS` sets the
+//! number of simulated days.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! An ensemble as a list of committed transactions, and the files that one of its servers keeps of them.
+//! A fake ensemble: a list of committed transactions, and the log and snapshot files that one of its servers writes.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -23,7 +23,7 @@ pub(super) const SESSION: SessionId = SessionId(0x0700);
 pub(super) const HOUR_MS: i64 = 3_600_000;
 pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// An agent that audits in each pass, and waits only milliseconds for another.
+/// Agent options for tests: audit in every pass, and wait only milliseconds for a competing agent.
 pub(super) const OPTIONS: Options = Options {
     log_every: Duration::from_millis(1),
     snapshot_every: Duration::from_hours(24),
@@ -39,30 +39,30 @@ pub(super) fn fingerprint(state: &Database) -> Fingerprint {
     (state.digest(), state.sessions().collect())
 }
 
-/// A state of the ensemble.
+/// The state of the fake ensemble after a committed transaction.
 pub(super) struct Committed {
     pub(super) zxid: Zxid,
-    /// When it began, by the true clock.
+    /// Time of the commit, without clock skew.
     pub(super) at_ms: i64,
     pub(super) state: Fingerprint,
-    /// Its transaction; empty for an initial state.
+    /// The serialized transaction. Empty for an initial state.
     raw: Bytes,
 }
 
 pub(super) struct Fake {
     dir: TempDir,
-    /// Apache keeps its log and older snapshots when it receives a snapshot.
+    /// Whether to behave like Apache ZooKeeper, which keeps its log and older snapshots when it receives a snapshot.
     pub(super) is_apache: bool,
     pub(super) has_digests: bool,
     pub(super) ensemble_id: Option<String>,
     pub(super) db: Database,
     pub(super) committed: Zxid,
     pub(super) history: Vec<Committed>,
-    /// The true time, and the errors of the two clocks.
+    /// The true time. The skew fields below are the offsets of the leader's and the agent's clocks from it.
     pub(super) now_ms: i64,
     pub(super) leader_skew_ms: i64,
     pub(super) agent_skew_ms: i64,
-    /// While the server is offline: the length of the history that it has.
+    /// Set while the server is offline, to the length of the history that it has.
     pub(super) offline_at: Option<usize>,
     creates: i32,
     log: Option<(PathBuf, File)>,

@@ -1,4 +1,4 @@
-//! An object store in memory, with the faults and restrictions of real ones.
+//! An in-memory object store that injects the faults and restrictions of real stores.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,15 +20,15 @@ use crate::{Reader, Store};
 #[derive(Debug, Default)]
 pub(super) struct Bucket {
     pub(super) objects: BTreeMap<String, Bytes>,
-    /// The store fails from the write after so many.
+    /// Number of writes that still succeed before all writes fail.
     pub(super) writes_left: Option<usize>,
-    /// Whether the first write that fails has its effect nevertheless.
+    /// Whether the first failing write takes effect anyway, as if only its response were lost.
     pub(super) loses_answer: bool,
     pub(super) lacks_conditional_put: bool,
     pub(super) demands_checksums: bool,
-    /// Refuses deletions.
+    /// Whether the bucket refuses deletions.
     pub(super) is_locked: bool,
-    /// Each download breaks after so many bytes.
+    /// Number of bytes after which each download is interrupted.
     pub(super) breaks_after: Option<usize>,
     pub(super) uploaded: u64,
     pub(super) open_uploads: usize,

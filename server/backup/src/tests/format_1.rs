@@ -1,4 +1,5 @@
-//! Backups that release ea9faa90 wrote: two snapshots and three logs up to 0x2f, of a server that went on to 0x34.
+//! Compatibility tests for backups in format 1. The fixtures were written by release ea9faa90. They hold two snapshots
+//! and three logs up to zxid 0x2f, from a server that later reached 0x34.
 
 use std::path::PathBuf;
 

@@ -32,7 +32,7 @@ struct Report {
     true_ms: i64,
 }
 
-/// Counts what the seeds have exercised.
+/// Counts the cases that the random runs have exercised.
 #[derive(Debug, Default)]
 struct Coverage {
     reports: u64,
@@ -49,12 +49,12 @@ struct World<'a> {
     store: Faulty,
     agent: Option<Archive>,
     options: Options,
-    /// All keys so far. The agent has the last two.
+    /// All encryption keys generated so far. The agent has the last two.
     keys: Vec<String>,
     has_clock_jumps: bool,
     has_losses: bool,
     promised: Vec<Report>,
-    /// An object has changed without changing its size, and no read-back has succeeded since.
+    /// Whether an object was corrupted without a change in size, and no read-back has succeeded since.
     has_hidden_damage: bool,
     coverage: &'a mut Coverage,
 }
@@ -394,7 +394,7 @@ impl<'a> World<'a> {
     }
 }
 
-/// Names the seed after a failure.
+/// A drop guard that prints the command to reproduce the seed if the test panics.
 struct Replay(u64);
 
 impl Drop for Replay {

@@ -1,4 +1,4 @@
-//! The data directory that a restore writes.
+//! Tests the data directory that a restore writes.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Finding the moment to restore: by time, and by the changes of a subtree.
+//! Tests finding a restore point by timestamp, and by searching the changes to a subtree.
 
 use zk_wire::SessionId;
 use zk_wire::txn::{CreateKind, TxnBody};

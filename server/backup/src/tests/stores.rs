@@ -1,4 +1,4 @@
-//! Stores that fail, lose objects, or restrict what can be written.
+//! Tests backups against object stores that fail, lose or corrupt objects, or restrict writes and deletions.
 
 use std::time::Duration;
 

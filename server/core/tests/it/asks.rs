@@ -1,4 +1,4 @@
-//! What several scenarios ask, and the ensemble that most of them begin with.
+//! Shared test helpers: request builders, reply decoding, and the default three-member ensemble.
 
 use zk_core::ConnId;
 use zk_wire::Acl;

@@ -1,5 +1,5 @@
-//! Members on a network without delay and disks without failure, in virtual time. What can go wrong
-//! is the simulator's business; here it is about what is said when all goes well, and on a crash.
+//! A test harness that runs an ensemble in virtual time, with a zero-latency network and reliable disks. It serves
+//! scripted tests of normal operation and crashes; random faults are covered by the simulator (`zk-sim`).
 
 mod clients;
 mod disk;
@@ -19,7 +19,7 @@ use zk_wire::{Id, SessionId, Sid};
 
 pub(crate) use disk::{Disk, body_of, load};
 
-/// More than any scenario takes: a livelock fails its test instead of hanging.
+/// Step limit, higher than any scenario needs, so that a livelock fails its test instead of hanging.
 const STEPS_MAX: usize = 200_000;
 
 /// How a member is set where a test says nothing else.
@@ -56,85 +56,86 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
 
 struct Member {
     peer: Option<Peer>,
-    /// Where it is while nobody reaches it.
+    /// Holds the peer, with its state frozen, while it is partitioned or paused.
     cut_off: Option<Peer>,
     disk: Disk,
     quorum_port: bool,
     observer_port: bool,
 }
 
-/// What a client got.
+/// An event that a test client received from its server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Got {
     Frame(Bytes),
     Closed(&'static str),
 }
 
-/// The ensemble.
+/// An ensemble of in-process peers, with their network, disks, clients and virtual clock.
 pub(crate) struct Cluster {
     members: BTreeMap<Sid, Member>,
     queue: VecDeque<(Sid, Input)>,
-    /// Both ends of a quorum connection: the learner's number, then the leader's.
+    /// Open quorum connections: the learner's server id and link id, then the leader's.
     links: Vec<(Sid, LinkId, Sid, LinkId)>,
-    /// Dials that wait for the leader's port: who, its number, whom (`None`: any observer master), until when.
+    /// Pending connection attempts: the dialing server, its link id, the target (`None`: any observer master) and the
+    /// deadline.
     dialing: Vec<(Sid, LinkId, Option<Sid>, u64)>,
     now_ms: u64,
     next_link: u64,
     next_conn: u64,
     pub(crate) inbox: BTreeMap<ConnId, Vec<Got>>,
-    /// What was said, one line each.
+    /// A readable log of packets and events, one per line.
     pub(crate) trace: Vec<String>,
-    /// What was said of namespaces, one line each.
+    /// A log of the per-namespace read and write events, one per line.
     pub(crate) traffic: Vec<String>,
-    /// Everything that members tell whoever operates them, and which of them did.
+    /// All emitted `PeerEvent`s, each with the id of the server that emitted it.
     pub(crate) events: Vec<(i64, PeerEvent)>,
     text: String,
-    /// Whether an empty disk gives a vote: `db.autocreate`.
+    /// Whether a server with an empty disk may vote (`db.autocreate`).
     pub(crate) autocreate: bool,
-    /// What servers come as that no list has.
+    /// The role with which a server joins if it is not in the membership.
     pub(crate) outside: Role,
-    /// For members that start from here on.
+    /// Reconfiguration settings for members that start later.
     pub(crate) reconfig: ReconfigSettings,
-    /// As above.
+    /// Session settings for members that start later.
     pub(crate) sessions: SessionKinds,
-    /// As above.
+    /// Node settings for members that start later.
     pub(crate) kinds: NodeKinds,
     pub(crate) auth: AuthSettings,
-    /// What the next clients say of read-only mode.
+    /// The `readOnly` flag in the connect requests of new clients.
     pub(crate) wants_read_only: bool,
-    /// Who the next clients are beside their address, before they say anything.
+    /// Identities that new clients have from the transport, in addition to their IP address.
     pub(crate) proven: Vec<Id>,
-    /// Whether members that start from here on take part in transferring the leadership, and tell whose session left.
+    /// Whether members that start later support leadership transfer and report moved sessions.
     pub(crate) transfer: bool,
-    /// Members that behave like Apache's, if they start from here on.
+    /// Ids of the members that behave like Apache ZooKeeper from their next start.
     pub(crate) like_apache: Vec<i64>,
-    /// The session timeout that the next clients ask for.
+    /// The session timeout that new clients request.
     pub(crate) session_timeout_ms: i32,
     /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
     pub(crate) loses_touches: Option<i64>,
     stalled: BTreeSet<LinkId>,
-    /// A member whose quorum port nobody reaches.
+    /// A member whose quorum port is unreachable.
     pub(crate) unreachable_port: Option<i64>,
-    /// Members whose disk hangs, each with the operations that wait for it.
+    /// Members whose disk hangs, each with its pending disk operations.
     hung_disks: BTreeMap<Sid, Vec<(DiskSeq, DiskOp)>>,
-    /// Whether observers follow followers.
+    /// Whether observers connect to followers (observer masters) instead of the leader.
     pub(crate) observer_masters: bool,
-    /// As above.
+    /// The zxid counter value at which members that start later roll over to a new epoch.
     pub(crate) roll_over_at: u32,
     pub(crate) hold: zk_core::HoldSettings,
-    /// `syncLimit`, seconds.
+    /// `syncLimit`, in ticks of one second.
     pub(crate) sync_limit: u64,
-    /// As above.
+    /// Heartbeat timeout for members that start later.
     pub(crate) heartbeat_timeout_ms: u64,
-    /// As above.
+    /// Client limits for members that start later.
     pub(crate) limits: zk_core::config::ClientLimits,
-    /// What the last client got that had no answer to its first frame.
+    /// The events received by the last client whose connect request got no response.
     pub(crate) turned_away: Vec<Got>,
-    /// Whether trees that differ are what the test is about.
+    /// Whether the test expects digest mismatches between members.
     pub(crate) may_differ: bool,
-    /// Mistakes that members make that start from here on.
+    /// Deliberate bugs that are injected into members that start later.
     pub(crate) bugs: Bugs,
-    /// Members that stand still, each with what came for it meanwhile.
+    /// Paused members, each with the inputs that have queued up for it.
     paused: BTreeMap<Sid, VecDeque<Input>>,
 }
 

@@ -1,4 +1,4 @@
-//! Containers and nodes with a time to live go by themselves, on every member.
+//! Tests the automatic deletion of container and TTL nodes in an ensemble, including across leader changes.
 
 use zk_core::{ConnId, NodeKinds};
 use zk_wire::Acl;

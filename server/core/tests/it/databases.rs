@@ -1,4 +1,4 @@
-//! Unusual trees survive a snapshot.
+//! Tests snapshot round trips of unusual databases: a very deep tree, and a session id that resembles a TTL.
 
 use zk_core::{Database, RecoveryBuilder};
 use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, TxnHeader};

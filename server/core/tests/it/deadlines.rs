@@ -1,4 +1,4 @@
-//! A leader's time limits end at their millisecond.
+//! Tests that a leader's `syncLimit` timeouts fire at the exact millisecond.
 
 use zk_core::Input;
 use zk_wire::quorum::{Comparison, Packet};

@@ -1,4 +1,5 @@
-//! Servers whose data differ although their histories end alike: files that were changed, or copied from elsewhere.
+//! Tests the detection and repair of digest mismatches: servers with the same last zxid but different data, for example
+//! because their files were modified or copied.
 
 use bytes::Bytes;
 use zk_core::HistoryState;

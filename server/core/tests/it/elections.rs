@@ -1,4 +1,4 @@
-//! What can be seen of elections and synchronizations while they last, and afterwards.
+//! Tests the status and log events that servers report about elections and learner synchronization.
 
 use zk_core::Mono;
 use zk_core::status::Synchronization;

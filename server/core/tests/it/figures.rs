@@ -1,4 +1,4 @@
-//! What a server counts of its clients.
+//! Tests a server's counts of connections, watches and outstanding requests, and its watch report.
 
 use zk_core::PeerEvent;
 use zk_wire::client::Request;

@@ -1,5 +1,5 @@
-//! Ensembles form on somebody's word, and servers that are in no list join without a vote, whatever is
-//! on their disks.
+//! Tests that an ensemble with empty disks needs an explicit bootstrap, and that non-members join without a vote
+//! regardless of their disk contents.
 
 use zk_core::HistoryState;
 use zk_wire::client::Request;
@@ -10,7 +10,7 @@ use zk_wire::membership::{Membership, Role};
 use crate::asks::create;
 use crate::cluster::Cluster;
 
-/// Longer than several elections.
+/// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
 
 fn line(sid: i64) -> String {

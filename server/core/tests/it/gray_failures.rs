@@ -1,4 +1,4 @@
-//! Servers that run and answer, but whose disk hangs or whose quorum port nobody reaches.
+//! Tests gray failures: servers that still respond, but whose disk hangs or whose quorum port is unreachable.
 
 use zk_core::PeerEvent;
 use zk_core::config::ClientLimits;

@@ -1,4 +1,4 @@
-//! How soon the loss of a server is noticed, and what is no loss.
+//! Tests failure detection by heartbeats: how fast a lost server is detected, and that short pauses are tolerated.
 
 use zk_core::Input;
 use zk_wire::client::Request;

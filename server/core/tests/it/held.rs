@@ -1,4 +1,4 @@
-//! Clients whose server loses its leader and finds another, and leads that are passed on.
+//! Tests client connections that are suspended and resumed during an election or a leadership transfer.
 
 use zk_core::ConnId;
 use zk_wire::client::{ConnectResponse, Request};

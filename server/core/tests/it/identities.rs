@@ -1,4 +1,4 @@
-//! Who clients are, in which order they hear of it, and what their watches report.
+//! Tests client authentication: its ordering with other requests, and the ACL checks on writes and watch notifications.
 
 use bytes::Bytes;
 use zk_core::sasl::{Client, Judged, Service};
@@ -21,7 +21,7 @@ const U: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
 /// `super:pw` as a digest identity.
 const SUPER: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
-/// How the end of a connection looks among headers.
+/// The sentinel with which `Cluster::headers` represents a closed connection.
 const CLOSED: (i32, i32) = (i32::MIN, 0);
 
 /// Three members; clients are on one that follows.

@@ -1,4 +1,4 @@
-//! Servers that are synchronized and lose their leader meanwhile, or take long.
+//! Tests learners whose synchronization is slow, or is interrupted by the loss of the leader.
 
 use zk_core::{ConnId, Input};
 use zk_wire::Zxid;

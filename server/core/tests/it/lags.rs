@@ -1,4 +1,4 @@
-//! How far behind the leader finds its learners.
+//! Tests the replication lag that a leader reports for its learners.
 
 use zk_core::Mono;
 use zk_core::status::LearnerStatus;

@@ -1,9 +1,9 @@
-//! The modules of the core form layers, so that each can be read without those above it.
+//! Checks the layering of the `zk-core` modules: each may depend only on lower layers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each uses only those before it.
+/// The top-level modules of `zk-core`, lowest layer first. Each may use only the modules before it.
 const LAYERS: [&str; 20] = [
     "time",
     "bugs",

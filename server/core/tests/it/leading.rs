@@ -1,4 +1,5 @@
-//! What a leader does with learners that are late, strange, older or of another opinion.
+//! Tests a leader against scripted learners that are slow, misconfigured, from an older release, or have a conflicting
+//! history.
 
 use zk_core::{DiskOp, Input, LinkId};
 use zk_wire::client::Request;

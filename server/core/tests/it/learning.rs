@@ -1,4 +1,4 @@
-//! What a learner does with leaders that send what comes rarely, and with observers of its own.
+//! Tests a learner against rare packet sequences from a scripted leader, and in the role of an observer master.
 
 use bytes::Bytes;
 use zk_core::{DiskOp, HistoryState, Input, LinkId};

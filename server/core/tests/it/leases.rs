@@ -1,4 +1,4 @@
-//! A lock holder's read timeout fires before its session can expire.
+//! Tests session leases: a lock holder's read timeout must fire before its session can expire.
 
 use zk_core::{ConnId, PeerEvent};
 use zk_wire::client::Request;
@@ -9,7 +9,8 @@ use crate::cluster::{Cluster, Got};
 const STEP_MS: u64 = 50;
 const EPHEMERAL: i32 = 1;
 
-/// The server of the lock holder, whether observers use masters, and the members that behave like Apache's.
+/// Test topologies: the lock holder's server id, whether observer masters are enabled, and the members that behave like
+/// Apache ZooKeeper.
 const PLACES: [(i64, bool, &[i64]); 6] = [
     (1, false, &[]),
     (4, false, &[]),
@@ -19,7 +20,7 @@ const PLACES: [(i64, bool, &[i64]); 6] = [
     (4, true, &[1, 2, 3]),
 ];
 
-/// From 2 ticks up.
+/// The session timeouts to test, starting at the minimum of two ticks.
 const TIMEOUTS_MS: [u64; 4] = [2000, 3000, 6000, 20_000];
 
 fn lock_holder(

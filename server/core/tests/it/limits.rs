@@ -1,4 +1,4 @@
-//! What clients may leave in the memory of a server, and what they get when it is too much.
+//! Tests the limits on watches, sessions and reply sizes, and the errors that clients get when they exceed them.
 
 use zk_core::config::{ClientLimits, MultiReadLimits};
 use zk_core::{ConnId, SessionKinds};
@@ -10,13 +10,13 @@ use zk_wire::{Acl, Id};
 use crate::asks::{THREE, create, exists};
 use crate::cluster::{Cluster, Got, NO_SESSION};
 
-/// The xid of events.
+/// The xid of watch notifications.
 const EVENT: i32 = -1;
 
-/// OPERATIONTIMEOUT.
+/// The error code `OPERATIONTIMEOUT`, returned when a limit is reached.
 const REFUSED: i32 = -7;
 
-/// Room for two watches on short paths.
+/// A watch memory limit, in bytes, that fits two watches on short paths.
 const TWO_WATCHES: u64 = 400;
 
 fn three(limits: ClientLimits) -> Cluster {

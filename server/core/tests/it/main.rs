@@ -1,4 +1,5 @@
-//! Scenarios of whole ensembles on a perfect network: who says what to whom, in order.
+//! Integration tests of `zk-core` in virtual time. They run either a whole ensemble on a reliable network (`cluster`)
+//! or one server against scripted peers (`scripted`).
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::indexing_slicing, reason = "a test fails by panicking")]

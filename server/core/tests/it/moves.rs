@@ -1,4 +1,4 @@
-//! A connection outlives its leader only with evidence that its session has not moved.
+//! Tests that a connection survives a leader change only if its session provably has not moved to another server.
 
 use crate::asks::{create, exists, three};
 use crate::held::{MOVED, part};

@@ -1,4 +1,4 @@
-//! A follower with observers whose every word the test says.
+//! Tests a follower in the role of an observer master, against a scripted leader and scripted observers.
 
 use bytes::Bytes;
 use zk_core::LinkId;

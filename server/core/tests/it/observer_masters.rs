@@ -1,4 +1,4 @@
-//! Observers that follow a follower.
+//! Tests ensembles whose observers replicate from a follower (an observer master) instead of the leader.
 
 use crate::asks::{create, exists};
 use crate::cluster::{Cluster, Got};

@@ -1,4 +1,4 @@
-//! Expensive requests are refused, split or deferred, so that they delay mostly their own client.
+//! Tests that expensive requests are refused, split or deferred, so that they delay mostly their own client.
 
 use zk_core::config::ClientLimits;
 use zk_core::status::Oversized;
@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Got};
 
 const EPHEMERAL: i32 = 1;
 
-/// The xid of notifications.
+/// The xid of watch notifications.
 const EVENT: i32 = -1;
 
 const BAD_ARGUMENTS: i32 = -8;

@@ -1,4 +1,5 @@
-//! Scenarios that the simulator once found, each with its faults at the moments that matter.
+//! Regression tests for bugs that the simulator found, with each fault injected at the exact step that triggers the
+//! bug.
 
 use zk_core::{Bugs, HistoryState, Input};
 use zk_wire::Sid;
@@ -8,7 +9,7 @@ use zk_wire::quorum::Packet;
 use crate::asks::{THREE, create, exists};
 use crate::cluster::Cluster;
 
-/// Longer than several elections.
+/// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
 
 /// Whether a learner is about to hear of a new epoch.

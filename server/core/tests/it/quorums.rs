@@ -1,4 +1,4 @@
-//! Which promises, acknowledgements and heartbeats a leader counts.
+//! Tests which epoch promises, acknowledgements and heartbeats a leader counts towards a quorum.
 
 use zk_core::PeerEvent;
 use zk_wire::client::Request;

@@ -1,4 +1,4 @@
-//! Clients that are content to read, while their server has no quorum.
+//! Tests read-only mode, in which a server without a quorum serves reads to clients that allow it.
 
 use zk_core::SessionKinds;
 use zk_wire::client::{ReadOp, Request};

@@ -1,4 +1,4 @@
-//! What reads give, and to whom.
+//! Tests the results of read requests (children, ephemerals, ACLs) and their permission checks.
 
 use bytes::Bytes;
 use zk_core::ConnId;
@@ -9,7 +9,7 @@ use zk_wire::{Acl, Id};
 use crate::asks::{answer, create, create_with, exists, three};
 use crate::cluster::Cluster;
 
-/// `u:p` as a digest identity, and what others see of it.
+/// The digest identity of `u:p`. `HIDDEN` is its masked form, which clients without the admin permission see.
 const U: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
 const HIDDEN: &str = "u:x";
 

@@ -1,4 +1,4 @@
-//! Reconfigurations when all goes well, and with the leader lost in between.
+//! Tests dynamic reconfiguration, both without faults and with the leader failing midway.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! One server goes on alone after the loss of a quorum, because a person forces the members.
+//! Tests recovery from the loss of a quorum: an administrator forces a membership in which one surviving server is the
+//! only voter.
 
 use zk_core::Input;
 use zk_wire::client::Request;
@@ -7,10 +8,10 @@ use zk_wire::client::request::ReconfigRequest;
 use crate::asks::{create, exists, three};
 use crate::cluster::Cluster;
 
-/// Longer than several elections.
+/// A duration that is long enough for several elections.
 const LONG_MS: u64 = 10_000;
 
-/// Only the third, in a version that is a leap after epoch 1.
+/// A forced membership of only server 3. Its version has epoch 1 plus the recovery gap of 0x10000.
 const FORCED: &str = "server.3=c:2888:3888\nversion=1000100000000";
 
 #[track_caller]

@@ -1,4 +1,5 @@
-//! Requests that are not carried out: behind the end of a session, and such as no client has.
+//! Tests requests that are rejected: those sent after `closeSession`, internal or unknown opcodes, and malformed
+//! writes.
 
 use zk_core::ClientFrame;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
@@ -8,7 +9,7 @@ use zk_wire::{Acl, Xid};
 use crate::asks::{create, exists, three};
 use crate::cluster::Cluster;
 
-/// How the end of a connection looks among headers.
+/// The sentinel with which `Cluster::headers` represents a closed connection.
 const CLOSED: (i32, i32) = (i32::MIN, 0);
 
 /// What a client of server 1 hears of a node.

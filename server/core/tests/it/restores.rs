@@ -1,4 +1,4 @@
-//! Restored data directories.
+//! Tests ensembles in which some or all members start from a data directory that was restored from a backup.
 
 use zk_wire::Zxid;
 

@@ -1,4 +1,4 @@
-//! What a learner does when a reconfiguration changes its role or its leader.
+//! Tests a learner whose role or leader is changed by a reconfiguration.
 
 use zk_core::{Input, LinkId};
 use zk_wire::membership::Membership;

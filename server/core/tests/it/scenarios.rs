@@ -1,4 +1,5 @@
-//! Plays the files of `tests/scenarios/`, and compares the answers with theirs. `docs/scenarios.md` has the syntax.
+//! Golden tests that run the scripts in `tests/scenarios/` and compare the servers' output with the recorded output.
+//! `docs/scenarios.md` describes the syntax.
 
 mod player;
 

@@ -1,5 +1,5 @@
-//! One server among others whose every word the test says: what a perfect network never shows, and servers that know
-//! less than this one.
+//! A test harness that runs one real server against peers whose packets the test scripts. It covers message orders that
+//! a reliable network never produces, and peers from older releases.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -80,7 +80,7 @@ pub(crate) fn older(sid: i64) -> LearnerInfo {
     }
 }
 
-/// What the server has on its disk, and how it is set.
+/// The configuration and the initial disk contents of the server under test.
 pub(crate) struct Setup {
     pub(crate) config: PeerConfig,
     pub(crate) log: Vec<Zxid>,
@@ -145,26 +145,26 @@ fn at(ms: u64) -> Now {
     }
 }
 
-/// The server, and what it did.
+/// The server under test, with a record of its outputs.
 pub(crate) struct Scripted {
     pub(crate) peer: Peer,
     pub(crate) now_ms: u64,
-    /// The other voters.
+    /// Ids of the other voters.
     others: Vec<Sid>,
     next_link: u64,
     next_conn: u64,
-    /// What the disk has to do, from the first on that the test answers.
+    /// Pending disk operations, starting with the first one that the test must complete explicitly.
     disk: VecDeque<(DiskSeq, DiskOp)>,
-    /// The last proposal that went over each connection.
+    /// The zxid of the last proposal sent on each link.
     proposed: BTreeMap<LinkId, Zxid>,
     said: Vec<(LinkId, Packet)>,
-    /// Learners that answer no pings.
+    /// Links whose learners do not answer pings.
     pub(crate) mute: Vec<LinkId>,
     pub(crate) closed: Vec<(LinkId, String)>,
     pub(crate) dialed: Vec<(LinkId, Sid)>,
     pub(crate) votes: Vec<Notification>,
     pub(crate) events: Vec<PeerEvent>,
-    /// What the disk has done.
+    /// The completed disk operations.
     pub(crate) done: Vec<DiskOp>,
     frames: BTreeMap<ConnId, Vec<Bytes>>,
 }

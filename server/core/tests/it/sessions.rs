@@ -1,4 +1,4 @@
-//! Local sessions, sessions that move, and read-only mode.
+//! Tests local sessions, their upgrade to global sessions, and sessions that reconnect or move to another server.
 
 use zk_core::{ConnId, SessionKinds};
 use zk_wire::Acl;
@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Got, NO_SESSION};
 
 const FOUR: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\nserver.4=d:2888:3888:observer";
 
-/// How the end of a connection looks among headers.
+/// The sentinel that represents a closed connection in a list of reply headers.
 const CLOSED: (i32, u64, i32) = (i32::MIN, 0, 0);
 
 fn with_op(path: &str, flags: i32, op: CreateOp) -> (CreateRequest, CreateOp) {

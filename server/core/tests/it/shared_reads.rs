@@ -1,4 +1,5 @@
-//! Reads that many threads may answer at once: when they may, and that the answer is the usual one.
+//! Tests reads that are served concurrently under the shared lock: which requests qualify, and that their replies match
+//! those of the normal path.
 
 use zk_core::{ClientFrame, ConnId, Input, LinkId, Mono, Now, Output, Outputs, PeerEvent};
 use zk_wire::Xid;

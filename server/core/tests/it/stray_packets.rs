@@ -1,4 +1,4 @@
-//! What a learner does with packets that are not for its role, come twice, or leave a gap.
+//! Tests how a learner handles packets that are meant for another role, are duplicated, or leave a gap in the zxids.
 
 use zk_core::{HistoryState, Input, LinkId};
 use zk_wire::client::Request;

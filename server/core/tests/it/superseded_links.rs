@@ -1,4 +1,5 @@
-//! Several links with one server id: a learner that reconnects, restarts, or was cloned.
+//! Tests how a leader handles several links with the same server id, from a learner that reconnects, restarts or was
+//! cloned.
 
 use zk_core::LinkId;
 use zk_wire::Zxid;

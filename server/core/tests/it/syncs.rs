@@ -1,4 +1,4 @@
-//! A sync is answered only after a quorum has confirmed the leader.
+//! Tests that a `sync` request is answered only after a quorum has confirmed the leader.
 
 use zk_wire::client::Request;
 

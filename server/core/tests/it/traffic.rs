@@ -1,4 +1,4 @@
-//! What is said of reads and writes in namespaces.
+//! Tests the per-namespace accounting of read and written bytes.
 
 use bytes::Bytes;
 use zk_wire::client::{ReadOp, Request};

@@ -1,4 +1,4 @@
-//! What a leader has under way: what becomes of it when it loses the leadership, and what its figures say of it.
+//! Tests a leader's in-flight proposals: their outcome after a leader or epoch change, and how the status reports them.
 
 use zk_core::Mono;
 use zk_core::report::SessionReport;

@@ -1,5 +1,5 @@
-//! Searches for inputs that break a target, by coverage. `QUORATE_FUZZ_TARGET` names the target;
-//! `fuzz.sh` beside this package builds and runs it.
+//! The libFuzzer entry point for coverage-guided fuzzing. `QUORATE_FUZZ_TARGET` selects the target, and
+//! `server/fuzz/fuzz.sh` builds and runs the binary.
 
 #![no_main]
 

@@ -1,4 +1,5 @@
-//! What comes over the client port, and what a client of ours reads from a server.
+//! Fuzz targets for the client protocol: the requests that a server decodes, and the replies that Quorate's client
+//! decodes.
 
 use bytes::{Bytes, BytesMut};
 use zk_core::ClientFrame;
@@ -15,21 +16,21 @@ use zk_wire::{Xid, Zxid};
 use super::FIELD_LEN_MAX;
 use crate::Target;
 
-/// The first frame.
+/// Fuzzes the `ConnectRequest`, the first frame of a client connection.
 pub(crate) const CONNECT: Target = Target {
     name: "client-connect",
     run: connect,
     seeds: connect_seeds,
 };
 
-/// A stream of frames behind it.
+/// Fuzzes the stream of request frames that follows the handshake.
 pub(crate) const REQUEST: Target = Target {
     name: "client-request",
     run: request,
     seeds: request_seeds,
 };
 
-/// Replies and events.
+/// Fuzzes the decoding of replies and watch notifications.
 pub(crate) const REPLY: Target = Target {
     name: "client-reply",
     run: reply,

@@ -1,4 +1,4 @@
-//! What a person writes: `zoo.cfg`, the dynamic file, Java flags, the JAAS file.
+//! The fuzz target for configuration: `zoo.cfg`, the dynamic configuration file, JVM flags and the JAAS file.
 
 use std::path::Path;
 
@@ -8,7 +8,8 @@ use super::{joined, pieces};
 use crate::Target;
 use crate::dir::DataDir;
 
-/// Four texts: the file, the dynamic file, `SERVER_JVMFLAGS`, the JAAS file.
+/// Fuzzes the loading of settings. The input is split into `zoo.cfg`, the dynamic file, `SERVER_JVMFLAGS` and the JAAS
+/// file.
 pub(crate) const ZOO_CFG: Target = Target {
     name: "zoo-cfg",
     run: zoo_cfg,

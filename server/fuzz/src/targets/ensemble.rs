@@ -1,4 +1,4 @@
-//! What comes over the quorum and election ports, and membership as text.
+//! Fuzz targets for the quorum and election protocols, and for the text format of a membership.
 
 use bytes::{Bytes, BytesMut};
 use zk_wire::election::{InitialMessage, Notification};
@@ -8,21 +8,21 @@ use zk_wire::quorum::{From, Packet};
 use super::FIELD_LEN_MAX;
 use crate::Target;
 
-/// Packets of either side.
+/// Fuzzes quorum packets. The first input byte selects whether they come from a leader or a learner.
 pub(crate) const QUORUM: Target = Target {
     name: "quorum",
     run: quorum,
     seeds: quorum_seeds,
 };
 
-/// The first message of a connection, and notifications.
+/// Fuzzes the initial message of an election connection, and vote notifications.
 pub(crate) const ELECTION: Target = Target {
     name: "election",
     run: election,
     seeds: election_seeds,
 };
 
-/// Lines of a membership.
+/// Fuzzes the parser for the `server.N=` lines of a membership.
 pub(crate) const MEMBERSHIP: Target = Target {
     name: "membership",
     run: membership,

@@ -1,4 +1,4 @@
-//! What stands in a data directory.
+//! Fuzz targets for the contents of a data directory: transactions, log files and snapshots.
 
 use bytes::{Bytes, BytesMut};
 use zk_core::RecoveryBuilder;
@@ -13,35 +13,35 @@ use super::{FIELD_LEN_MAX, joined, pieces};
 use crate::Target;
 use crate::dir::DataDir;
 
-/// A transaction, as it is logged and proposed.
+/// Fuzzes a serialized transaction, as it appears in logs and proposals.
 pub(crate) const TXN: Target = Target {
     name: "txn",
     run: txn,
     seeds: txn_seeds,
 };
 
-/// A snapshot's body, in pieces as a socket gives them.
+/// Fuzzes a snapshot body that is parsed in chunks, as it would arrive from a socket.
 pub(crate) const SNAPSHOT_BODY: Target = Target {
     name: "snapshot-body",
     run: snapshot_body,
     seeds: || vec![joined(&[body()])],
 };
 
-/// A file `log.1` of these bytes.
+/// Fuzzes recovery from a transaction log file whose content is the input.
 pub(crate) const LOG_FILE: Target = Target {
     name: "log-file",
     run: |data| recover(&[("log.100000001", data)]),
     seeds: log_file_seeds,
 };
 
-/// Records of these bytes, each with a good checksum.
+/// Fuzzes recovery from log records that have arbitrary bodies but valid checksums.
 pub(crate) const LOG_RECORDS: Target = Target {
     name: "log-records",
     run: log_records,
     seeds: || vec![joined(&txns())],
 };
 
-/// A file `snapshot.0` of these bytes.
+/// Fuzzes recovery from a `snapshot.0` file whose content is the input.
 pub(crate) const SNAPSHOT_FILE: Target = Target {
     name: "snapshot-file",
     run: |data| recover(&[("snapshot.0", data)]),

@@ -1,4 +1,4 @@
-//! Logins by Kerberos, from either side, and the file with the keys.
+//! Fuzz targets for Kerberos: the acceptor and initiator sides of a login, and keytab files.
 
 use std::time::Duration;
 
@@ -12,28 +12,28 @@ use zk_kerberos::{
 use super::{joined, pieces};
 use crate::Target;
 
-/// When it all happens: tickets have their time in them.
+/// The fixed current time, against which ticket lifetimes are checked.
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 
-/// Principals of a keytab that are looked up.
+/// Maximum number of a keytab's principals that the target looks up.
 const PRINCIPALS_MAX: usize = 10;
 
-/// A keytab.
+/// Fuzzes the keytab parser.
 pub(crate) const KEYTAB: Target = Target {
     name: "keytab",
     run: keytab,
     seeds: || vec![MadeUp::at(NOW).keytab],
 };
 
-/// The tokens of a client. The first is taken as it is, and then as what a client with a good ticket writes into its
-/// authenticator: nobody else gets through the encryption.
+/// Fuzzes the acceptor with a client's tokens. The first token is tried both raw and as the plaintext authenticator of
+/// a valid ticket, because random input never passes decryption.
 pub(crate) const LOGIN: Target = Target {
     name: "kerberos-login",
     run: login,
     seeds: login_seeds,
 };
 
-/// What this server is answered when it logs in: by the KDC, then by the other server.
+/// Fuzzes the replies that a server receives when it logs in: first from the KDC, then from the other server.
 pub(crate) const ANSWERS: Target = Target {
     name: "kerberos-answers",
     run: answers,

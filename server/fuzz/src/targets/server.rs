@@ -1,5 +1,5 @@
-//! A whole server of the core with one client that sends anything: what the decoders let through must
-//! not break what is behind them.
+//! Fuzzes a whole standalone `zk-core` server through one client connection, to check that requests that decode
+//! successfully cannot break the request processing.
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use super::client::{greeting, requests};
 use super::{FIELD_LEN_MAX, joined, pieces};
 use crate::Target;
 
-/// Frames of one connection, the first one the greeting.
+/// Fuzzes a server with the frames of one connection, starting with the connect request.
 pub(crate) const SERVER: Target = Target {
     name: "server",
     run: server,

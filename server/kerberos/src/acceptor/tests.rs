@@ -1,4 +1,5 @@
-//! Logins that hold, and those that must not.
+//! Tests the GSSAPI acceptor: mutual authentication, and the rejection of expired, replayed, forged and corrupted
+//! tokens.
 
 use super::*;
 use crate::initiator::{authenticator, connect, request};
@@ -11,7 +12,7 @@ fn name(text: &str) -> Principal {
     text.parse().unwrap()
 }
 
-/// A server with its keytab.
+/// A Kerberos service under test, with its keytab and replay cache.
 struct Server {
     principal: Principal,
     keytab: Keytab,

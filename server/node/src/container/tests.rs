@@ -1,4 +1,5 @@
-//! The documented variables of each image, as tables.
+//! Table-driven tests of the translation of the documented environment variables of the official, Bitnami and Confluent
+//! images into settings.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Who may do what on the admin port of a real server, what it tells nobody, and what it gives at once.
+//! Tests the admin port's access control: authorization per route, cross-site requests, the redaction of secrets, and
+//! the limit on concurrent downloads.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -17,10 +18,10 @@ use crate::pki::{Authority, client_config};
 use crate::process::{PATIENCE, Server, ask, metric, page, wait_for, word};
 use crate::raw_client::{Client, Stream};
 
-/// The digest of `super:pw`.
+/// The `zoo.cfg` line that makes `super:pw` the superuser.
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
-/// That of `boss:pw`.
+/// The digest identity of `boss:pw`.
 const NAMED: &str = "boss:Dj81ZYb3gmLJ6Y2x1IJVM0cwkhQ=";
 
 fn start(lines: &str) -> (Server, tempfile::TempDir) {
@@ -44,7 +45,7 @@ fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
     (lines, client_config(&authority, None))
 }
 
-/// A way to the admin port: its name, and how to connect.
+/// A transport to the admin port: its name (`http` or `https`) and a function that connects.
 type Door = (&'static str, Box<dyn Fn() -> Box<dyn Stream>>);
 
 fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [Door; 2] {

@@ -1,4 +1,5 @@
-//! The audit log: in a file, bounded, and in nobody's way.
+//! Tests the audit log file: its content, its escaping, and that a stalled disk drops lines instead of blocking
+//! requests.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Backups of a server that runs, and servers that begin with one.
+//! Tests the backup agent against a running server, and starting servers from a restored backup.
 
 use std::path::Path;
 use std::process::{Child, Command, Output};
@@ -11,7 +11,7 @@ use zk_wire::client::Request;
 use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// An agent; killed when dropped.
+/// A backup agent process that is killed on drop.
 struct Agent(Child);
 
 impl Agent {

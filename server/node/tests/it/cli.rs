@@ -1,4 +1,4 @@
-//! The command line client against a server that goes away and comes back.
+//! Tests `quorate cli` and the `zk-client` library against a real server, including across a server restart.
 
 use std::io::Write;
 use std::process::{Command, Stdio};

@@ -1,5 +1,4 @@
-//! Whoever can reach a port may connect as often as he likes, say nothing and read nothing: it costs him his
-//! connections, and nobody else anything.
+//! Tests that floods of idle connections on any port do not affect writes, snapshots, probes or other servers.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -14,10 +13,10 @@ use crate::pki::Authority;
 use crate::process::{PATIENCE, Server, free_ports, metric, page, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// Files that a server may have open: more than it needs, and less than there are connections.
+/// The server's limit of open files: enough for normal operation, but fewer than the connections that the test opens.
 const FILES: u32 = 200;
 
-/// Connections to each port.
+/// Number of idle connections that the test opens to each port.
 const CROWD: usize = 220;
 
 /// The server, in a shell that sets its limit of open files.

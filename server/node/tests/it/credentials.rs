@@ -1,4 +1,4 @@
-//! Who is super, and the users of SASL, change while a server runs; and nobody is shown a password.
+//! Tests changing the superuser and SASL credentials at runtime, and that passwords never appear in any output.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,10 @@ use crate::process::{Server, ask, free_ports, page, run_refused, wait_for, word,
 use crate::raw_client::Client;
 use crate::reload::Setup;
 
-/// Names the file of the users of SASL.
+/// The setting that names the JAAS file with the SASL users.
 const JAAS: &str = "java.security.auth.login.config";
 
-/// What is in a node that only super may read.
+/// The data of a znode that only the superuser may read.
 const FOR_THE_FEW: &str = "for the few";
 
 /// `user:password` as it stands in settings.
@@ -305,7 +305,7 @@ const WORDS: [&str; 12] = [
     "conf", "cons", "dirs", "dump", "envi", "hash", "mntr", "srvr", "stat", "wchc", "wchp", "wchs",
 ];
 
-/// A server with every kind of password.
+/// The files and ports of a server that is configured with every kind of password.
 struct Full {
     dir: tempfile::TempDir,
     ports: [u16; 3],

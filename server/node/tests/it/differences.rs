@@ -1,4 +1,4 @@
-//! What `docs/differences.md` says of a running server, where it is no part of the other scenarios.
+//! Tests the differences from Apache ZooKeeper listed in `docs/differences.md` that no other test covers.
 
 mod admin;
 mod members;

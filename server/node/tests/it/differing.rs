@@ -1,4 +1,4 @@
-//! A server whose data is not that of the others.
+//! Tests that a server whose data has diverged from the ensemble's replaces it with the leader's.
 
 use std::path::{Path, PathBuf};
 

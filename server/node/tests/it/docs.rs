@@ -1,18 +1,17 @@
-//! Executes the examples in docs/*.md against a server, so that no page promises what is not so.
+//! Runs the examples in `docs/*.md` against a real server and checks their output.
 //!
-//! A page with a fenced block whose language is `console` is run from top to bottom:
+//! A page that has a fenced `console` block is run from top to bottom:
 //!
-//! - A line that begins with `$ ` is a command for `sh`; lines that begin with `> ` continue it (a
-//!   here-document, for instance). It must end with 0, so an example of a failure ends in
-//!   `; echo $?` or the like.
-//! - The lines up to the next command are its output, standard output and error together. A line of
-//!   `...` stands for any lines, and `...` within a line for any text.
-//! - A block of any language with `file=NAME` behind it is written to that file first.
+//! - A line that starts with `$ ` is a command for `sh`, and lines that start with `> ` continue it (for example, a
+//!   here-document). The command must exit with 0, so an example of a failure ends in `; echo $?` or similar.
+//! - The lines up to the next command are the expected stdout and stderr, combined. A line of `...` matches any lines,
+//!   and `...` within a line matches any text.
+//! - A block of any language with `file=NAME` in its info string is written to that file.
 //! - `<!-- server: KEY=VALUE -->` adds a line to the configuration of the page's server.
 //!
-//! Each page has its own empty directory and its own server. Ports in the text are those that people
-//! use, 2181 and 8080; while a page runs, they stand for free ones, in commands, in files and in what
-//! is printed. The commands `quorate cli` and `quorate status` find the server by themselves.
+//! Each page gets its own empty directory and its own server. The usual ports in the text, such as 2181 and 8080, are
+//! mapped to free ports in commands, files and output. `quorate cli` and `quorate status` find the server without
+//! arguments.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -22,15 +21,15 @@ use std::process::{Command, Stdio};
 
 use crate::process::{Server, free_ports, wait_for, write_config};
 
-/// Ports as they stand in the text.
+/// The port numbers in the docs that are mapped to free ports while a page runs.
 const PORTS: [&str; 4] = ["2181", "8080", "2281", "8443"];
 
-/// A piece of a page that is acted upon.
+/// An executable part of a documentation page.
 #[derive(Debug, PartialEq)]
 enum Step {
-    /// Write a file.
+    /// Writes a file.
     File { name: String, text: String },
-    /// Run a command.
+    /// Runs a command and compares its output.
     Run {
         line: usize,
         command: String,
@@ -114,7 +113,7 @@ fn line_matches(shown: &str, came: &str) -> bool {
     })
 }
 
-/// Process groups of a page, with whatever a command left running in them.
+/// The process groups that a page's commands started. They are killed on drop.
 #[derive(Default)]
 struct Groups(Vec<rustix::process::Pid>);
 
@@ -127,7 +126,7 @@ impl Drop for Groups {
     }
 }
 
-/// One page while it runs.
+/// The working directory, ports and processes of a documentation page that is being run.
 struct Page {
     dir: tempfile::TempDir,
     ports: [String; PORTS.len()],

@@ -1,4 +1,4 @@
-//! Three servers.
+//! Tests replication and failover in an ensemble of three server processes, and provides the helpers that set one up.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! `java.env` and `zookeeper-env.sh` beside `zoo.cfg`.
+//! Tests that JVM flags in `java.env` and `zookeeper-env.sh`, next to `zoo.cfg`, are applied.
 
 use crate::process::Server;
 use crate::raw_client::Client;

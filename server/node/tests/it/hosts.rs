@@ -1,4 +1,4 @@
-//! Certificates are for the hosts that they are shown by: between servers, and of clients where that is asked for.
+//! Tests TLS hostname verification between servers, and for clients if it is enabled.
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! HTTPS on the admin port: beside HTTP, instead of it, with certificates of those who ask.
+//! Tests HTTPS on the admin port: port unification, forced HTTPS, client certificates and certificate reloading.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use crate::process::{
 };
 use crate::raw_client::Client;
 
-/// A server whose admin port has keys.
+/// A running server with a TLS certificate for its admin port, and the CA that signed the certificate.
 struct Setup {
     dir: tempfile::TempDir,
     server: Server,

@@ -1,4 +1,4 @@
-//! `quorate inspect` on files of a server that were damaged on purpose.
+//! Tests `quorate inspect` on intact and deliberately corrupted logs and snapshots.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Each limit of the client port bites, is counted, and spares everyone else.
+//! Tests that each limit of the client port is enforced, is counted in the metrics, and does not affect other clients.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

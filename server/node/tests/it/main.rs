@@ -1,4 +1,4 @@
-//! The real binary over real sockets and directories.
+//! Integration tests that run the `quorate` binary with real sockets and data directories.
 
 #![expect(
     clippy::unwrap_used,

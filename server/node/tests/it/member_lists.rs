@@ -1,5 +1,5 @@
-//! Every way to write down the members, as the administrator's guide of Apache ZooKeeper shows them: on an
-//! empty directory, on the one that came of it, and with a list that somebody changed since.
+//! Tests every way to configure the membership that Apache ZooKeeper's administrator guide shows. Each is started on an
+//! empty data directory, on the resulting directory, and with an edited member list.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,23 +7,23 @@ use std::path::{Path, PathBuf};
 use crate::process::{Server, free_ports, run_refused};
 use crate::raw_client::Client;
 
-/// Where the server lines stand.
+/// The file that holds the `server.N` lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lines {
-    /// In `zoo.cfg`.
+    /// The lines are in `zoo.cfg`.
     Static,
-    /// In the file of this name beside it, which `dynamicConfigFile` names.
+    /// The lines are in the named file next to `zoo.cfg`, which `dynamicConfigFile` points to.
     Dynamic(&'static str),
 }
 
-/// What becomes of the servers.
+/// The expected result of starting the servers of a test case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
-    /// They are an ensemble.
+    /// The servers run as an ensemble.
     Members,
-    /// One that needs no other.
+    /// The server runs in standalone mode.
     Alone,
-    /// They do not start, and say this.
+    /// The servers refuse to start, with an error that contains this text.
     Refused(&'static str),
 }
 use Outcome::{Alone, Members, Refused};
@@ -31,11 +31,11 @@ use Outcome::{Alone, Members, Refused};
 struct Case {
     lines: Lines,
     servers: usize,
-    /// Whether the server line has the client port, and not `zoo.cfg`.
+    /// Whether the client port is in the `server.N` line instead of a `clientPort` setting.
     has_client: bool,
-    /// More lines of `zoo.cfg`.
+    /// Extra lines for `zoo.cfg`.
     zoo: &'static str,
-    /// More lines where the members are.
+    /// Extra lines for the file that holds the `server.N` lines.
     beside: &'static str,
     outcome: Outcome,
 }
@@ -141,10 +141,10 @@ const fn one(lines: Lines, has_client: bool, zoo: &'static str, outcome: Outcome
     }
 }
 
-/// The files of the servers of a case.
+/// The configuration files of the servers of a test case.
 struct Written {
     configs: Vec<PathBuf>,
-    /// What they are written anew with.
+    /// The path and the original content of each file, for rewriting it.
     texts: Vec<(PathBuf, String)>,
 }
 

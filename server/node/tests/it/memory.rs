@@ -1,4 +1,4 @@
-//! What clients may leave in the memory of a server has a limit for all of them together.
+//! Tests the server-wide limits on the memory that clients occupy with replies, watches and sessions.
 
 use zk_wire::client::Request;
 
@@ -9,7 +9,7 @@ use crate::raw_client::Client;
 
 const NO_NODE: i32 = -101;
 
-/// OPERATIONTIMEOUT.
+/// The error code `OPERATIONTIMEOUT`, returned when a limit is reached.
 const REFUSED: i32 = -7;
 
 fn watch(path: &str) -> Request {

@@ -1,4 +1,4 @@
-//! The page for Prometheus: what is promised is there, and it is well formed.
+//! Tests that the Prometheus endpoint is well formed and serves the documented and the Apache-compatible metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use crate::ensemble::{configs, leader_of};
 use crate::process::{Server, free_ports, metric, page, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// The page that lists our own metrics.
+/// The reference page that lists Quorate's own metrics.
 const PAGE: &str = include_str!("../../../../docs/metrics.md");
 
-/// What public rules for Apache's servers name: the monitoring guide of Apache, the mixins, and the rules
-/// that distributors ship.
+/// Metrics that public alerting rules for Apache ZooKeeper use: those of Apache's monitoring guide, the mixins, and
+/// distributors.
 const IN_RULES: [&str; 25] = [
     "approximate_data_size",
     "avg_latency",
@@ -41,7 +41,7 @@ const IN_RULES: [&str; 25] = [
     "digest_mismatches_count",
 ];
 
-/// What public dashboards name besides.
+/// Additional metrics that public dashboards for Apache ZooKeeper use.
 const IN_DASHBOARDS: [&str; 17] = [
     "bytes_received_count",
     "commit_count",
@@ -62,7 +62,7 @@ const IN_DASHBOARDS: [&str; 17] = [
     "sync_processor_queue_size",
 ];
 
-/// What either names, and only a leader has.
+/// Metrics that public rules or dashboards use and that only a leader exports.
 const OF_LEADERS: [&str; 5] = [
     "leader_uptime",
     "learners",
@@ -71,7 +71,7 @@ const OF_LEADERS: [&str; 5] = [
     "synced_non_voting_followers",
 ];
 
-/// Samples by their names and labels, and types by the names of families.
+/// A parsed `/metrics` response: sample values by name and labels, and metric types by family name.
 pub(crate) struct Shown {
     pub(crate) samples: BTreeMap<String, f64>,
     pub(crate) types: BTreeMap<String, String>,

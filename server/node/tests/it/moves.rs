@@ -1,4 +1,5 @@
-//! Each metric of Apache's is moved by what it counts, or is one of those without meaning.
+//! Tests that each Apache-compatible metric changes when the event that it counts occurs, unless it is listed as not
+//! applicable to Quorate.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -15,7 +16,7 @@ use crate::metrics::Shown;
 use crate::process::{PATIENCE, Server, ask, free_ports, metric, wait_for, word, write_config};
 use crate::raw_client::Client;
 
-/// Moved by servers that work, come and go.
+/// Metrics that change under a normal workload with server restarts.
 const AT_WORK: &[&str] = &[
     "approximate_data_size",
     "avg_latency",
@@ -256,7 +257,7 @@ fn moved(server: &Server) -> BTreeSet<String> {
     moved.map(|(name, _)| name.clone()).collect()
 }
 
-/// What was seen to move so far.
+/// The names of the metrics that have changed so far.
 #[derive(Default)]
 struct Seen(BTreeSet<String>);
 

@@ -1,4 +1,5 @@
-//! The stream of the page: its rate, its bound, and that it keeps no server from stopping.
+//! Tests the web UI's overview event stream: its rate, the limit on concurrent streams, and that it does not block
+//! shutdown.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -6,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::process::{PATIENCE, Server, free_ports, write_config};
 
-/// As many as a server has at once.
+/// The server's limit on concurrent overview streams.
 const STREAMS_MAX: usize = 16;
 
 /// Opens a stream; gives its status and what follows.

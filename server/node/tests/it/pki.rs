@@ -1,4 +1,4 @@
-//! Certificate authorities and what they sign, made anew by each test.
+//! Test helpers that generate certificate authorities, certificates and TLS client configurations.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-/// An authority.
+/// A self-signed certificate authority for tests.
 pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pub(crate) pem: String,
 }
 
-/// A certificate and its key, both PEM.
+/// A certificate and its private key, both PEM-encoded.
 pub(crate) struct Signed {
     pub(crate) certificate: String,
     pub(crate) key: String,

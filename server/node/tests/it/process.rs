@@ -1,4 +1,4 @@
-//! Starts and stops servers.
+//! Test helpers that configure, start, query and stop server processes.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-/// Bound of every wait; reached only by a failure.
+/// The timeout of every wait in these tests. Only a failing test reaches it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A server process; killed when dropped.

@@ -1,4 +1,4 @@
-//! A client that writes and reads frames one by one.
+//! A minimal blocking ZooKeeper client for tests, which sends and receives individual frames.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use zk_wire::{Acl, SessionId, Xid, Zxid};
 
 use crate::process::PATIENCE;
 
-/// Whatever carries frames.
+/// A byte stream that carries frames, such as a TCP or TLS connection.
 pub(crate) trait Stream: Read + Write + Send {}
 
 impl<S: Read + Write + Send> Stream for S {}
@@ -23,7 +23,7 @@ pub(crate) struct Client {
     pub(crate) session: ConnectResponse,
 }
 
-/// A reply: xid, error and body.
+/// The header fields and the undecoded body of a server's reply.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) xid: i32,

@@ -1,4 +1,4 @@
-//! What a server tells while it reads its data directory.
+//! Tests the probes, status and metrics of a server that is still loading its data directory.
 
 use std::net::TcpStream;
 

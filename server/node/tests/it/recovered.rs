@@ -1,5 +1,5 @@
-//! After the loss of a quorum one server goes on alone, by a list of members with a higher version, and the others join
-//! it: what the operator does for `kubectl quorate recover`.
+//! Tests recovery from the loss of a quorum, as the operator performs it for `kubectl quorate recover`. One server
+//! restarts as the only voter of a membership with a higher version, and the others join it.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,10 +10,10 @@ use crate::ensemble::wait_equal;
 use crate::process::{PATIENCE, Server, ask, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// A leap after the epochs that the servers had.
+/// The version of the forced membership. Its epoch is far above all epochs that the servers have used.
 const FORCED: &str = "quorate.members.version=1000200000000\n";
 
-/// Three servers on addresses of their own, with the same ports, as pods have them.
+/// Three servers that, like pods, have distinct IP addresses and the same quorum and election ports.
 struct Pods {
     dir: tempfile::TempDir,
     clients: [u16; 3],

@@ -1,4 +1,4 @@
-//! Whoever was turned away finds the reason in the log, with the key that changes it, and the log stays short.
+//! Tests that the server logs why it disconnects a client, names the relevant setting, and rate-limits these lines.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

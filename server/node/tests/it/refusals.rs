@@ -1,4 +1,4 @@
-//! Servers that must not start say why, with the right exit code, and change nothing.
+//! Tests startup errors: the server explains the cause, exits with the right code, and modifies no file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! What the released server wrote and answered, as recorded in `e2e/released`, holds for this one.
+//! Tests backward compatibility with the data directory, routes and metrics of the released server, as recorded in
+//! `e2e/released`.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Settings that need no restart are taken while the server runs, all at once or not at all.
+//! Tests that a running server reloads its runtime settings, and applies either all of them or none.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::process::{Server, free_ports, metric, page, wait_for, write_config};
 use crate::raw_client::Client;
 
-/// A server whose file is written anew.
+/// A running server whose `zoo.cfg` the test can replace.
 pub(crate) struct Setup {
     pub(crate) server: Server,
     file: PathBuf,

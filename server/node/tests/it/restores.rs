@@ -1,4 +1,4 @@
-//! Restores into servers that run.
+//! Tests restoring snapshots and subtrees into running servers.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,5 +1,5 @@
-//! Servers behind TCP proxies, as in a service mesh. A proxy may start late, accepts connections for a server that is
-//! down, and hides the callers' addresses.
+//! Tests servers behind TCP proxies, as in a service mesh. A proxy may start late, accepts connections for a server
+//! that is down, and hides the callers' addresses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

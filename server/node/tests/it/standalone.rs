@@ -1,4 +1,4 @@
-//! One server alone.
+//! Tests a standalone server: durability, four-letter words, admin endpoints, pipelining and malformed input.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! A server lives on the key stores of Java, and takes renewed ones with their new passwords.
+//! Tests serving TLS from Java key stores, and reloading renewed stores with their new passwords.
 
 use std::net::TcpStream;
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! TLS for clients: who is let in, who is refused and what the log says about it, and renewal while
-//! a session goes on.
+//! Tests client TLS: which certificates are accepted, how rejections are logged, and certificate renewal under load.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -16,7 +15,7 @@ use crate::pki::{Authority, Signed, client_config, client_config_of};
 use crate::process::{Server, free_ports, metric, wait_for, write_config};
 use crate::raw_client::{Client, Stream};
 
-/// A server with TLS, its directory, and what it trusts.
+/// A running server with a TLS client port, its directory, and the CA that it trusts.
 struct Setup {
     dir: tempfile::TempDir,
     server: Server,
@@ -249,7 +248,7 @@ fn one_port_takes_plain_and_tls_and_words() {
     assert!(Client::open(socket, stream, None).is_err());
 }
 
-/// Writes without pause on one session until asked to stop; returns how often.
+/// A background thread that writes continuously on one session until it is stopped, and counts its writes.
 struct Load {
     stop: Arc<AtomicBool>,
     writes: Arc<AtomicU64>,

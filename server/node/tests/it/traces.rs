@@ -1,4 +1,4 @@
-//! Traces of requests, as a collector gets them.
+//! Tests the request spans that a server exports to a trace collector.
 
 use std::time::Duration;
 

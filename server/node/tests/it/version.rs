@@ -1,4 +1,4 @@
-//! The version that tools read.
+//! Tests the version string that the four-letter words and the admin server report.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! What is as long, as short or as oddly named as it may be.
+//! Tests edge cases of storage: minimum and maximum sizes, file growth thresholds, and unusual file names.
 
 use simd_adler32::Adler32;
 use zk_wire::txn::{Txn, TxnBody};

@@ -1,5 +1,5 @@
-//! A run is stopped at each of its changing calls, and the disk recovered: what was promised is
-//! there, and nothing is there that never was.
+//! Crash tests: a random workload is stopped at each mutating file system call, and then recovered. All acknowledged
+//! writes must survive, and nothing may appear that was never written.
 
 use zk_wire::{Epoch, Zxid};
 
@@ -7,23 +7,23 @@ use super::mem_fs::{MemFs, Tearing};
 use super::{Choices, body, start, txn, z};
 use crate::{SnapshotOutcome, Storage, StorageConfig, StorageError, TruncOutcome};
 
-/// What a disk may hold.
+/// A model of the state that recovery may find on the disk.
 #[derive(Debug, Clone, Default)]
 struct Model {
-    /// Durable for certain.
+    /// The transactions that are guaranteed to be durable.
     history: Vec<Zxid>,
-    /// Appended, not flushed.
+    /// The transactions that were appended but not yet flushed.
     tail: Vec<Zxid>,
     accepted: Option<Epoch>,
     current: Option<Epoch>,
 }
 
-/// What else the disk may hold when the step that was under way did not return.
+/// Additional states that recovery may find if the crash interrupted an operation.
 #[derive(Debug, Clone, Default)]
 struct Underway {
-    /// Another history altogether.
+    /// A history that may have replaced the old one.
     history: Option<Vec<Zxid>>,
-    /// A cut: any history of at least this length that the old one begins with.
+    /// Set during a truncation: any prefix of the old history with at least this length is valid.
     at_least: Option<usize>,
     accepted: Option<Epoch>,
     current: Option<Epoch>,

@@ -1,4 +1,5 @@
-//! Every kind of damage and what is made of it; whatever is refused leaves the disk as it was.
+//! Tests how recovery classifies each kind of damage: torn write, corruption or missing file. A refused recovery must
+//! leave the disk unchanged.
 
 use zk_wire::{Epoch, Zxid};
 
@@ -10,7 +11,7 @@ pub(super) const LOG1: &str = "/data/version-2/log.100000001";
 pub(super) const LOG4: &str = "/data/version-2/log.100000004";
 pub(super) const SNAP0: &str = "/data/version-2/snapshot.0";
 pub(super) const SNAP2: &str = "/data/version-2/snapshot.100000002";
-/// Framing and body of one record of these tests.
+/// Size of one log record in these tests, including its framing, in bytes.
 const RECORD: usize = 13 + 32 + 6 + 24 + 4 + 12;
 
 /// Records 1-3 in one file, 4-6 in the next, a snapshot of 2, no preallocation.
@@ -35,7 +36,7 @@ pub(super) fn disk() -> MemFs {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Expect {
-    /// So many of the six records, and whether something was torn.
+    /// Recovery succeeds with this many of the six records. The flag is true if it cut off a torn tail.
     Good(usize, bool),
     CorruptIn(&'static str),
     Missing,

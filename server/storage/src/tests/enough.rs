@@ -1,4 +1,5 @@
-//! Directories that lack something, or have something damaged, and still have everything that counts.
+//! Tests recovery from directories with missing or damaged files, which succeeds if the remaining files hold the
+//! complete history.
 
 use std::path::PathBuf;
 
@@ -201,7 +202,7 @@ fn a_first_log_without_a_record_is_removed() {
     }
 }
 
-/// Refuses one transaction, and remembers the nodes.
+/// A recovery sink that rejects one transaction and records the paths of the snapshot's nodes.
 #[derive(Default)]
 struct Picky {
     refused: Zxid,

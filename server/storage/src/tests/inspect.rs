@@ -1,4 +1,4 @@
-//! What people are shown of files and directories.
+//! Tests the read-only inspection API for logs, snapshots and data directories, on which `quorate inspect` is built.
 
 use std::fs;
 use std::path::{Path, PathBuf};

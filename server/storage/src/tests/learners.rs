@@ -1,4 +1,5 @@
-//! What a server without a whole history does, and what one with it gives to learners.
+//! Tests the storage side of learner synchronization: replacing damaged data with a leader's snapshot, and reading the
+//! log for a DIFF.
 
 use zk_wire::Zxid;
 

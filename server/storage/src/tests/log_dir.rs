@@ -1,4 +1,4 @@
-//! A separate log directory is lost, left out of the settings, or moved.
+//! Tests recovery when a separate `dataLogDir` is lost, omitted from the settings, or moved.
 
 use super::mem_fs::MemFs;
 use super::*;

@@ -1,4 +1,4 @@
-//! A disk in memory that stops at a chosen call and forgets what was not synced.
+//! An in-memory file system for crash tests. It fails at a chosen call, and loses or tears unsynced writes on a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read};
@@ -10,22 +10,21 @@ use crate::{Fs, FsFile};
 
 const SECTOR: usize = 512;
 
-/// How an unsynced write may end.
+/// The part of an unsynced write that may survive a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tearing {
-    /// A part from its beginning is there.
+    /// A prefix of the write survives.
     Prefix,
-    /// Any of its sectors are there.
+    /// Any subset of the write's sectors survives.
     Sectors,
 }
 
 #[derive(Debug, Clone, Default)]
 struct Inode {
-    /// As the system shows it.
+    /// The content that reads return, including unsynced changes.
     seen: Vec<u8>,
     durable: Vec<u8>,
-    /// Since the last sync. After one that failed the system takes them for written, and shows them until the
-    /// machine restarts.
+    /// The changes since the last sync. Writes whose sync failed never become durable, but stay readable until a crash.
     changes: Vec<Change>,
 }
 
@@ -89,19 +88,19 @@ struct Disk {
     durable_names: Names,
     name_changes: Vec<NameChange>,
     dirs: BTreeSet<PathBuf>,
-    /// Changing calls that were made.
+    /// Number of mutating calls so far.
     calls: usize,
-    /// The call that fails, and every one after it.
+    /// The number of the first mutating call that fails. All later calls fail too.
     stop_at: Option<usize>,
     syncs: usize,
-    /// The sync that fails, and it alone.
+    /// The number of a single sync that fails.
     failing_sync: Option<usize>,
     reads: usize,
-    /// The read that fails, and it alone.
+    /// The number of a single read that fails.
     failing_read: Option<usize>,
 }
 
-/// The disk; clones are the same disk.
+/// A handle to an in-memory file system. Clones share the same contents.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemFs(Arc<Mutex<Disk>>);
 
@@ -298,7 +297,7 @@ fn tear(change: Change, data: &mut Vec<u8>, chance: &mut Choices, tearing: Teari
     }
 }
 
-/// An open file.
+/// A `MemFs` file that is open for writing.
 #[derive(Debug)]
 pub(super) struct MemFile {
     fs: MemFs,
@@ -355,7 +354,8 @@ impl FsFile for MemFile {
     }
 }
 
-/// A file open for reading. As the system may, it interrupts the first read of each, and gives less than is asked for.
+/// A `MemFs` file that is open for reading. As an operating system may, it fails the first read with `Interrupted` and
+/// returns short reads.
 #[derive(Debug)]
 pub(super) struct MemReader {
     fs: MemFs,

@@ -1,4 +1,4 @@
-//! Which files a purge leaves.
+//! Tests which snapshots and logs a purge retains.
 
 use super::damage::{SNAP2, disk};
 use super::{body, config, start, z};

@@ -1,4 +1,4 @@
-//! What a caller sees, one scenario each.
+//! Tests the public `Storage` API, one usage scenario per test.
 
 use bytes::Bytes;
 use zk_wire::{Epoch, Sid, Zxid};

@@ -1,4 +1,4 @@
-//! The file system of the operating system, where its answers matter.
+//! Tests how `StdFs` and the file helpers handle errors from the real operating system.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -46,7 +46,7 @@ fn a_refusal_of_the_system_is_passed_on() {
     assert!(FsFile::sync(&mut nowhere).is_err());
 }
 
-/// Gives these in turn.
+/// A reader that returns the given results in order, and then end of file.
 struct Answers(Vec<io::Result<&'static [u8]>>);
 
 impl Read for Answers {

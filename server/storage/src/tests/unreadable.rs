@@ -1,4 +1,4 @@
-//! A disk that does not give what it has: that is no damage, and nothing may be done about the data for it.
+//! Tests that a read error is reported as an I/O error, is not treated as corruption, and changes nothing on disk.
 
 use zk_wire::Zxid;
 

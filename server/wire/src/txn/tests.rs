@@ -1,4 +1,4 @@
-//! Round trips, and bytes that Apache servers wrote.
+//! Tests the transaction codec with round trips and with bytes written by Apache ZooKeeper.
 
 use super::*;
 

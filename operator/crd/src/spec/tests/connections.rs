@@ -1,4 +1,4 @@
-//! The rules about TLS, issuers and listeners.
+//! Tests the CRD's CEL validation rules for TLS, certificate issuers, password Secrets and listeners.
 
 use kube::core::cel::validate_cel_update;
 

@@ -1,4 +1,4 @@
-//! What is in the pods for backups, and in no others.
+//! Tests the pod templates for backup and restore: arguments, volumes, and which containers receive credentials.
 
 use quorate_crd::{Bootstrap, FromBackup};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! TLS and listeners in the objects.
+//! Tests the TLS settings, ports, certificate mounts and listener Services in the objects built for an ensemble.
 
 use quorate_crd::{ClientTlsMode, Listener, ListenerServers, ListenerTls, ListenerType};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! When the pods that have to do with backups are restarted, and how an ensemble begins with one.
+//! Tests the planner's restarts of the backup pod, and bootstrapping an ensemble from a backup.
 
 use quorate_admin::BackupPage;
 

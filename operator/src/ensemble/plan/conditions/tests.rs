@@ -1,4 +1,5 @@
-//! What the status says about pods that do not run, and what is no fault.
+//! Tests the reasons and messages of status conditions for failing pods, and that expected states are not reported as
+//! faults.
 
 use quorate_crd::condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
 

@@ -1,5 +1,5 @@
-//! Random migrations of a simulated ensemble. Stages change at any time, steps are lost or come late, and servers
-//! crash and lose their disks.
+//! Randomized tests of the migration planner on a simulated ensemble. The requested stage changes at any time, steps
+//! are lost or delayed, and servers crash and lose their disks.
 
 mod hazards;
 mod tables;
@@ -20,7 +20,7 @@ const SEEDS: u64 = 60;
 
 const STAGES: [MigrationStage; 2] = [MigrationStage::Follow, MigrationStage::Switch];
 
-/// The process and the disk of a new server.
+/// The in-memory and on-disk state of a simulated Quorate server.
 #[derive(Clone, Debug, Default)]
 struct New {
     instance_id: u32,
@@ -45,10 +45,10 @@ impl New {
 struct World {
     ensemble: ValidatedEnsemble,
     set: OldSet,
-    /// The old pods, and whether each is being deleted.
+    /// The old pods by server id. The value is true while the pod is terminating.
     old: BTreeMap<u8, bool>,
     new: BTreeMap<u8, New>,
-    /// Ids under which a new server has voted since the last barrier.
+    /// Ids whose old server has stale data: a new server has voted under the id since the last barrier.
     outdated: BTreeSet<u8>,
     leader: u8,
     is_finished: bool,

@@ -1,4 +1,4 @@
-//! Who leads and who the members are, where not all servers answer or what they say does not fit together.
+//! Tests how the planner determines the leader and the membership from missing or contradictory server reports.
 
 use super::*;
 use crate::fixtures::{healthy, valid};

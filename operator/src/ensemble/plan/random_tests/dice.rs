@@ -1,6 +1,6 @@
-//! Dice that fall the same way for the same seed.
+//! A seeded pseudo-random number generator for reproducible tests.
 
-/// A small generator (splitmix64): the quality does not matter, the spread does.
+/// A SplitMix64 pseudo-random number generator.
 #[derive(Clone, Debug)]
 pub(in crate::ensemble) struct Dice(u64);
 

@@ -1,4 +1,4 @@
-//! Planners that do what others did, to their users' loss: the random tests must find each of them.
+//! Deliberately broken planners that reproduce bugs of other operators. The random tests must detect them.
 
 use quorate_crd::Recovery;
 use quorate_crd::recovery_request::Request;
@@ -9,23 +9,23 @@ use crate::ensemble::plan::{Place, Plan, RestartReason, Step, plan_towards};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::History;
 
-/// A mistake.
+/// A bug that is injected into the planner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mutant {
-    /// Pods go at once when fewer are wanted, members or not.
+    /// Scales the StatefulSet down immediately, even if the removed pods are still members.
     ShrinksFirst,
-    /// Whoever is empty may vote.
+    /// Bootstraps any server that has an empty disk, which gives it a vote.
     FormsWhoeverIsEmpty,
-    /// Servers always start with the list of members that the ensemble began with.
+    /// Always starts servers with the ensemble's initial membership.
     ForgetsMembers,
-    /// Outdated pods are restarted whatever the others do.
+    /// Restarts outdated pods regardless of the health of the other voters.
     RestartsAtOnce,
-    /// Recovers although a quorum is only silent.
+    /// Forces a recovery although the other voters are only unreachable and may still have their data.
     GivesUpTheSilent,
 }
 
 impl Mutant {
-    /// Those that random tests come upon.
+    /// The mutants that the random tests are expected to catch.
     pub(super) const OF_RANDOM_TESTS: [Self; 4] = [
         Self::GivesUpTheSilent,
         Self::ShrinksFirst,

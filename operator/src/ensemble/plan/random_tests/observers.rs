@@ -1,5 +1,5 @@
-//! The observers of the simulated cluster: a set of pods in each of three zones, which serve while
-//! somebody leads. Nothing depends on them.
+//! Simulated observers: one StatefulSet in each of three zones. Observers serve while the ensemble has a leader, and do
+//! not affect the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,22 +11,22 @@ use crate::ensemble::observe::{ObserverPods, ServerPod, ServerSet};
 use crate::ensemble::validate::observers::ObserverGroup;
 use crate::members::{History, MemberReport, ReportedConfig, ReportedRole};
 
-/// The zones with the first id of each.
+/// Zone names, each with the first server id of its observers.
 const ZONES: [(&str, u8); 3] = [("a", 32), ("b", 64), ("c", 96)];
 
-/// Of so many observers one may be away by the operator's doing.
+/// The operator may make one in this many observers unavailable at a time.
 const PER_ABSENCE: usize = 4;
 
-/// What there is of them.
+/// The StatefulSets and pods of the simulated observers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Observers {
-    /// Replicas and template of the set of each zone.
+    /// Replica count and template number of each zone's StatefulSet.
     sets: BTreeMap<&'static str, (u8, u32)>,
     pub(super) pods: BTreeMap<u8, Pod>,
-    /// A zone in which no pod runs.
+    /// The zone that is down, if any. No pod runs in it.
     pub(super) lost: Option<&'static str>,
-    /// Those that served when the operator restarted them, and do not again yet; with the number that was
-    /// wanted then.
+    /// Observers that the operator restarted while they were serving and that do not serve again yet, each with the
+    /// desired observer count at that time.
     away: BTreeMap<u8, u8>,
 }
 

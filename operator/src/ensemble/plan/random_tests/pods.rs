@@ -1,6 +1,6 @@
-//! The pods of the simulated cluster.
+//! Simulated pods and their readiness probes, for the planner's random tests.
 
-/// A pod.
+/// A simulated pod. Times are in seconds.
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
     pub(super) uid: u64,

@@ -1,6 +1,5 @@
-//! The servers of a simulated ensemble: what is on each disk, who leads, what is acknowledged. A
-//! model of the rules that the real servers keep, with all that can go wrong in between: proposals
-//! that only some have, changes of the members among them, and disks that were lost.
+//! An abstract model of Zab that tracks each server's disk, the leader and the acknowledged transactions. It covers
+//! partially replicated proposals, including reconfigurations, and lost disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +7,7 @@ use super::dice::Dice;
 use crate::ensemble::membership::Membership;
 use crate::members::{ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole};
 
-/// A transaction: a write, or a change of the members.
+/// A log entry: a write, or a reconfiguration if `voters` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::ensemble) struct Entry {
     pub(in crate::ensemble) epoch: u32,
@@ -30,17 +29,17 @@ impl Entry {
     }
 }
 
-/// What a server has on its volume.
+/// The persistent state of a simulated server.
 #[derive(Clone, Debug, Default)]
 pub(in crate::ensemble) struct Disk {
     pub(in crate::ensemble) log: Vec<Entry>,
-    /// The last epoch whose beginning it acknowledged.
+    /// The last epoch whose start the server acknowledged.
     pub(in crate::ensemble) epoch: u32,
-    /// Whether it has all that it ever acknowledged.
+    /// Whether the disk still holds everything that the server has acknowledged.
     pub(in crate::ensemble) whole: bool,
-    /// The members in force, as far as it knows.
+    /// The latest committed membership that the server knows.
     pub(in crate::ensemble) known: Membership,
-    /// What was restored for it, and it has not taken.
+    /// A log restored from a backup that the server has not adopted yet.
     pub(in crate::ensemble) restored: Option<Vec<Entry>>,
 }
 
@@ -56,24 +55,24 @@ impl Disk {
     }
 }
 
-/// The server that leads, and who has all that it has.
+/// The current leader and the servers that are in sync with it.
 #[derive(Clone, Debug)]
 pub(in crate::ensemble) struct Lead {
     pub(in crate::ensemble) id: u8,
     pub(in crate::ensemble) synced: BTreeSet<u8>,
 }
 
-/// All servers.
+/// The state of all simulated servers.
 #[derive(Clone, Debug, Default)]
 pub(in crate::ensemble) struct Servers {
     pub(in crate::ensemble) disks: BTreeMap<u8, Disk>,
-    /// Which processes run.
+    /// Ids of the running servers.
     pub(in crate::ensemble) up: BTreeSet<u8>,
-    /// How often each process has started.
+    /// Number of process starts, by server id.
     pub(in crate::ensemble) processes: BTreeMap<u8, u32>,
     pub(in crate::ensemble) lead: Option<Lead>,
     pub(in crate::ensemble) acknowledged: Vec<Entry>,
-    /// What was lost, and how: a server was elected that lacks something acknowledged.
+    /// Describes the data loss if a server was elected that lacks an acknowledged transaction.
     pub(in crate::ensemble) lost: Option<String>,
 }
 

@@ -1,5 +1,5 @@
-//! The volumes of the simulated cluster: claims that outlive their pods, and a driver that lets them
-//! grow when it comes to it, some of them only when their pod starts again.
+//! Simulated PersistentVolumeClaims, which outlive their pods, and a storage driver that expands them after a delay.
+//! Some expansions complete only when the pod restarts.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,17 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures;
 use crate::quantity::Size;
 
-/// The claim of one voter, sizes in GiB.
+/// The PersistentVolumeClaim of one voter. Sizes are in GiB.
 #[derive(Clone, Debug)]
 struct Claim {
     requested: u8,
     capacity: u8,
     version: u64,
-    /// Since when its file system waits for another pod.
+    /// Time since which the file system resize has been waiting for a pod restart.
     pending_since: Option<i64>,
 }
 
-/// What there is of them.
+/// The simulated claims, by server id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Volumes(BTreeMap<u8, Claim>);
 

@@ -1,5 +1,5 @@
-//! A simulated cluster: the objects that the operator writes, the pods that come of them, and the
-//! servers in these. Everything happens in single events, in any order.
+//! A simulated Kubernetes cluster: the objects that the operator writes, the pods created from them, and the servers in
+//! the pods. The state advances in single events, in any order.
 
 mod faults;
 
@@ -27,13 +27,13 @@ use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::fixtures::valid;
 use crate::members::MemberReport;
 
-/// Seconds for which a pod that is deleted may stay.
+/// Termination grace period of a deleted pod, in seconds.
 pub(super) const GRACE_S: u64 = 20;
 
-/// What is added to the number of a template whose pods restore a backup.
+/// Offset that is added to a template number if the template's pods restore a backup.
 const RESTORES: u32 = 1_000_000;
 
-/// What a person asks for.
+/// The parts of the `ZkEnsemble` spec that the simulated user changes.
 #[derive(Clone, Debug)]
 pub(super) struct Wish {
     pub(super) replicas: u8,
@@ -41,42 +41,42 @@ pub(super) struct Wish {
     pub(super) template: u32,
     pub(super) suspend: bool,
     pub(super) replace_after_s: Option<i64>,
-    /// Of each voter's volume, GiB.
+    /// Size of each voter's volume, in GiB.
     pub(super) size: u8,
 }
 
-/// The uid and the version of the StatefulSet.
+/// The UID and the resource version of the voters' StatefulSet.
 pub(super) type SetVersion = (u64, u64);
 
-/// The StatefulSet.
+/// The simulated StatefulSet of the voters.
 #[derive(Clone, Debug)]
 struct Set {
     voter_replicas: u8,
     template: u32,
     version: u64,
     uid: u64,
-    /// Of the volumes that it makes, GiB.
+    /// Size of the volume claim template, in GiB.
     size: u8,
     terminating: bool,
 }
 
-/// The cluster.
+/// The complete state of the simulated cluster.
 #[derive(Clone, Debug)]
 pub(super) struct World {
     pub(super) now: i64,
     pub(super) wish: Wish,
-    /// What the ensemble begins with.
+    /// The backup from which the ensemble is bootstrapped, if any.
     pub(super) origin: Option<Origin>,
-    /// Templates whose servers end at once.
+    /// Templates whose servers exit immediately.
     pub(super) broken: Vec<u32>,
-    /// Templates whose servers take part, but neither answer the operator nor are ever ready.
+    /// Templates whose servers take part in the quorum, but never answer the operator or become ready.
     pub(super) mute: Vec<u32>,
     set: Option<Set>,
-    /// The members in the ConfigMap.
+    /// The membership in the ConfigMap.
     list: Option<Membership>,
     pub(super) formation: Option<Formation>,
     pub(super) recorded: Option<Membership>,
-    /// What became of requests to recover, and the last one.
+    /// The recorded outcome of the last recovery request.
     recovery: Option<Recovery>,
     request: Option<String>,
     pub(super) pods: BTreeMap<u8, Pod>,
@@ -85,13 +85,13 @@ pub(super) struct World {
     pub(super) observers: Observers,
     /// Voters whose nodes are lost.
     pub(super) nodes_lost: BTreeSet<u8>,
-    /// Voters that are away because the operator restarted them.
+    /// Voters that are unavailable because the operator restarted them.
     pub(super) away: Vec<u8>,
-    /// Version of the object of the ensemble.
+    /// Resource version of the `ZkEnsemble` object.
     object: u64,
-    /// Copies of volumes from an earlier time.
+    /// Earlier copies of the volumes, by server id.
     copies: BTreeMap<u8, Disk>,
-    /// What happened, for whoever has to understand a random test that failed.
+    /// Event log for debugging a failed run.
     pub(super) scenario: Vec<String>,
     uids: u64,
     spare: ValidatedEnsemble,

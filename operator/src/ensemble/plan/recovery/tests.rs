@@ -1,3 +1,4 @@
+//! Tests how the planner accepts, refuses and executes a request to recover from the loss of a quorum.
 use quorate_crd::condition_type::QUORUM_AVAILABLE;
 
 use super::*;

@@ -1,4 +1,4 @@
-//! When voters come and go, and when the pods of former ones do.
+//! Tests when the planner adds and removes voters, and when it removes the pods of former voters.
 
 use super::*;
 use crate::ensemble::plan::plan as whole;

@@ -1,4 +1,5 @@
-//! What is concluded from what servers say about their settings.
+//! Tests how the planner rolls out changed settings, with or without restarts, based on the settings that servers
+//! report.
 
 use super::*;
 use crate::ensemble::plan::{Plan, plan as whole};

@@ -1,4 +1,4 @@
-//! Tables of "volumes in, step and words out".
+//! Table-driven tests of volume expansion that map the observed claims to the expected step and status message.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_crd::condition_type::{DEGRADED, PROGRESSING, READY};

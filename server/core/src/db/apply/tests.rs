@@ -1,4 +1,5 @@
-//! Each transaction on a small tree; the digest always equals the sum over the nodes.
+//! Tests applying each transaction type to a small tree. After each one, the tree digest must equal the sum of the node
+//! digests.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The map beside one of the standard library, and copies of it that must not change.
+//! Tests `PagedMap` against a `BTreeMap` model, the isolation of its copy-on-write clones, and its page usage.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::*;
 
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<Bytes>)>;
 
-/// Numbers from a seed (SplitMix64).
+/// A SplitMix64 pseudo-random number generator.
 struct Dice(u64);
 
 impl Dice {

@@ -1,4 +1,4 @@
-//! The text of limits and usage, and how usage follows the tree.
+//! Tests the text format of quota limits and usage, and that usage is updated as the tree changes.
 
 use bytes::Bytes;
 use zk_wire::recovery::RecoverySink;

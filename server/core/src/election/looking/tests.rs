@@ -1,4 +1,4 @@
-//! Scenarios of one looking server.
+//! Tests leader election on a single server in the LOOKING state, driven by scripted notifications.
 
 use zk_wire::membership::Membership;
 use zk_wire::{Epoch, Zxid};

@@ -1,4 +1,4 @@
-//! Which lists pass, what they become, and whom they let in.
+//! Tests ACL validation, expansion of the `auth` scheme, and permission checks.
 
 use super::*;
 

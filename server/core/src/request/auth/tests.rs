@@ -1,9 +1,9 @@
-//! Who is who.
+//! Tests the authentication schemes: the identities that a connection gains, and superuser status.
 
 use super::*;
 use crate::config::{Credentials, Secret};
 
-/// `super:pw` and `u:p` as digest identities.
+/// The digest identity of the credentials `super:pw`. `U_P` is the identity of `u:p`.
 const SUPER_PW: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 const U_P: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
 

@@ -1,5 +1,5 @@
-//! Which check wins, and that what is prepared is what applying does: the digest in a transaction
-//! is the digest of the tree after it.
+//! Tests the preparation of writes: the precedence of error checks, and that the digest in each prepared transaction
+//! equals the tree's digest after the transaction is applied.
 
 use zk_wire::Acl;
 use zk_wire::client::request::NO_TTL;

@@ -1,4 +1,4 @@
-//! Registrations, whom they tell, and what they cost.
+//! Tests the watch table: registration, triggering, removal and memory accounting.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Clients of the members: what they send, and what they got.
+//! Client operations of the test cluster: connecting, sending requests and collecting replies.
 
 use super::{Cluster, Got};
 use bytes::Bytes;

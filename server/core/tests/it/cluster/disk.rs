@@ -1,4 +1,4 @@
-//! The disk of a member, which never fails.
+//! The in-memory disk of a test cluster member. Its operations never fail.
 
 use bytes::Bytes;
 use zk_core::db::{Entry, restored_epoch};
@@ -7,7 +7,7 @@ use zk_wire::recovery::RecoverySink;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-/// What a member has on disk; it survives a crash.
+/// The persistent state of a member, which survives a crash.
 #[derive(Default, Clone)]
 pub(crate) struct Disk {
     pub(super) snapshot: Option<(Zxid, Bytes)>,
@@ -16,7 +16,7 @@ pub(crate) struct Disk {
     pub(super) current: Epoch,
     pub(super) configs: Option<Configs>,
     pub(super) initialize: bool,
-    /// Given up, and not replaced yet.
+    /// Whether the data was marked as outvoted and has not been replaced by a snapshot yet.
     pub(crate) distrusted: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Members that are killed or cut off, and disks that are changed behind their backs.
+//! Fault injection for the test cluster: killed and partitioned members, stalled links, and hung or modified disks.
 
 use zk_core::{Input, LinkId};
 use zk_wire::Sid;

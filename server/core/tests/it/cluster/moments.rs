@@ -1,4 +1,5 @@
-//! Faults at defined moments: what is about to reach a server is seen before it does.
+//! Single-stepping of the test cluster. Tests inspect, withhold or delay the next input, to inject a fault at an exact
+//! point.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,7 @@ use zk_wire::{Epoch, Sid, Zxid};
 
 use super::{Cluster, body_of, load};
 
-/// Longer than anything that is waited for takes, ms.
+/// Maximum virtual time that `run_until` waits for its condition, in milliseconds.
 const PATIENCE_MS: u64 = 60_000;
 
 /// The connection between servers that something came over.

@@ -1,4 +1,4 @@
-//! Carries out the commands of one scenario, and puts the answers into words.
+//! The interpreter for scenario scripts: runs each command on a test cluster and formats the result as text.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +14,7 @@ struct Client {
     conn: ConnId,
     session: ConnectResponse,
     sent: i32,
-    /// The xid and the operation of each request without a reply.
+    /// The xid and the operation name of each in-flight request.
     waiting: VecDeque<(i32, String)>,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Player {
     cluster: Cluster,
     running: Vec<i64>,
     clients: BTreeMap<String, Client>,
-    /// The digests that were shown; a tree is named by its place among them.
+    /// The distinct tree digests printed so far. The output names a tree by its position in this list.
     digests: Vec<u64>,
 }
 

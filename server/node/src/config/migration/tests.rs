@@ -1,3 +1,4 @@
+//! Tests the `quorate.migration.*` settings: a server's id and peer addresses during a migration, and invalid lines.
 use super::*;
 use crate::config::{BindAddress, Flags, Mode, Settings};
 

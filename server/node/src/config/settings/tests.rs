@@ -1,4 +1,4 @@
-//! Tables of good and bad files.
+//! Table-driven tests that load valid and invalid `zoo.cfg` files.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The transport over loopback sockets.
+//! Tests the connection handling of the election port over loopback sockets.
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,7 +12,7 @@ use super::*;
 use crate::config::bind;
 use crate::observability::metrics::Limit;
 
-/// Longer than anything here takes; reached only by a failure.
+/// A generous timeout that only a failing test reaches.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Server {

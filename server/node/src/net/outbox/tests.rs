@@ -1,4 +1,4 @@
-//! What is written, and what counts until it is.
+//! Tests a connection's send queue: write order, overflow, and the accounting of queued bytes.
 
 use super::*;
 

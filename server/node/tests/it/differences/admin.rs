@@ -1,4 +1,4 @@
-//! The admin port and the words of the client port.
+//! Tests the documented differences from Apache ZooKeeper in the admin server and the four-letter words.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use crate::ensemble;
 use crate::process::{Server, ask, page, word};
 
-/// The login of super, and the setting that makes it so.
+/// The HTTP header that authenticates as the superuser, whom `SUPER_DIGEST` configures.
 const SUPER: &str = "Authorization: digest super:pw";
 const SUPER_DIGEST: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";

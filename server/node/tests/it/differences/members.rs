@@ -1,4 +1,5 @@
-//! Changes of the members where `zoo.cfg` says nothing about them, and the file that they are in then.
+//! Tests the documented differences from Apache ZooKeeper in `reconfig` without `reconfigEnabled`, and in the dynamic
+//! configuration file.
 
 use std::path::Path;
 

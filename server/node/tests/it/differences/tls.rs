@@ -1,4 +1,4 @@
-//! Certificates of clients.
+//! Tests a documented difference from Apache ZooKeeper in client TLS: sessions are never resumed.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,3 +1,4 @@
+//! Tests the request codec with round trips and captured bytes.
 use super::*;
 
 /// One request of each kind.

@@ -1,4 +1,5 @@
-//! Owners that recreate old servers, a missing fence, a lost leader, and findings of the inspection.
+//! Tests the migration planner against hazards: controllers that recreate old servers, a missing fencing policy, a lost
+//! leader, and preflight findings.
 
 use MigrationStage::{Finish, Follow, Switch};
 use condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};

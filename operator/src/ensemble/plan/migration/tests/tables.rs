@@ -1,4 +1,4 @@
-//! Tables of "observation in, step and conditions out" for each stage of a migration.
+//! Table-driven tests that map an observed state to the expected step and conditions, for each stage of a migration.
 
 use MigrationStage::{Finish, Follow, Switch};
 use condition_type::{DEGRADED, DISRUPTION_SAFE, PROGRESSING, QUORUM_AVAILABLE, READY};

@@ -1,4 +1,4 @@
-//! What TLS puts in the way of a switch.
+//! Tests the TLS mismatches that block the `Switch` stage of a migration.
 
 use k8s_openapi::api::discovery::v1::EndpointPort;
 use quorate_crd::{ClientTlsMode, PeerTlsMode};

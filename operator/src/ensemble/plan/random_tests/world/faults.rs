@@ -1,4 +1,4 @@
-//! What goes wrong in the simulated cluster.
+//! Fault injection for the simulated cluster: process crashes, lost pods, nodes and volumes, and stale volume copies.
 
 use super::super::dice::Dice;
 use super::super::servers::Disk;

@@ -1,4 +1,4 @@
-//! Which check of a reconfig wins.
+//! Tests the parsing and validation of membership changes in `reconfig` requests, and the resulting error codes.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! setACL, and who may what.
+//! Tests the preparation of `setACL`, and the ACL checks on writes.
 
 use super::*;
 

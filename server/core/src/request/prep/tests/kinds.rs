@@ -1,4 +1,4 @@
-//! Containers, nodes with a time to live, and the counter of sequence numbers at its end.
+//! Tests the create modes: container nodes, TTL nodes, and overflow of the counter for sequential nodes.
 
 use zk_wire::txn::{CreateKind, CreateTxn};
 

@@ -1,4 +1,4 @@
-//! reconfig: which check wins.
+//! Tests the preparation of `reconfig`: the precedence of its error checks, its log events and the config znode.
 
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::membership::Membership;

@@ -1,4 +1,4 @@
-//! Hard quotas.
+//! Tests the enforcement of hard quota limits on writes.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Subtrees that are planned, prepared and applied.
+//! Tests subtree restores through planning, preparation and application.
 
 use super::*;
 use crate::db::{CONFIG_PATH, Effect, RestoreStep};

@@ -1,3 +1,4 @@
+//! Tests the loading of JKS and PKCS#12 key and trust stores, including corrupted stores and wrong passwords.
 use std::time::Duration;
 
 use p12_keystore::KeyStoreEntry;
@@ -6,7 +7,7 @@ use super::*;
 use crate::config::{ClientAuth, ClientHosts, Offered, TlsVersion};
 use crate::net::tls::Contexts;
 
-/// Stores as keytool and OpenSSL write them; `make.sh` beside them says how.
+/// Directory of the fixture stores, written by keytool and OpenSSL. Its `make.sh` regenerates them.
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores");
 
 const PASSWORD: &str = "changeit";

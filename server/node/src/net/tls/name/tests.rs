@@ -1,8 +1,8 @@
-//! Names as DER, and what `X500Principal.getName()` of OpenJDK 17 makes of them.
+//! Tests the formatting of DER-encoded X.500 names against the output of `X500Principal.getName()` in OpenJDK 17.
 
 use super::*;
 
-/// A whole name in hexadecimal, and its text.
+/// Pairs of a hex-encoded DER name and its expected text.
 const NAMES: [(&str, &str); 23] = [
     (
         "303f310b300906035504061302555331123010060355040a0c0941636d652c20496e63310c300a060355040b0c03446576310e300c06035504030c05616c696365",

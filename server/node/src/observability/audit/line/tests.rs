@@ -1,3 +1,4 @@
+//! Tests the fields of audit log lines, their compatibility with Apache ZooKeeper, and the escaping of client input.
 use std::net::Ipv6Addr;
 
 use zk_wire::client::CreateRequest;

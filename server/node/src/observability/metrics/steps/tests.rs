@@ -1,3 +1,4 @@
+//! Tests the metrics for the queue sizes and latencies of each stage of request processing.
 use bytes::Bytes;
 use zk_wire::Xid;
 use zk_wire::client::Request;
