@@ -1,5 +1,5 @@
 # Name of the ensemble. Defaults to the name of the release. It must start with a letter, and have at most 30 characters
-# of a-z, 0-9 and '-'. An ensemble continues with the volumes that an earlier one of this name left in the namespace.
+# of a-z, 0-9 and '-'. If a deleted ensemble of this name left volumes in the namespace, the new one reuses their data.
 name: ""
 
 # Labels and annotations of the ZkEnsemble.
@@ -7,17 +7,17 @@ labels: {}
 annotations: {}
 
 # The complete spec of the ZkEnsemble. `kubectl explain zke.spec` lists the fields, and Helm refuses unknown ones. If an
-# autoscaler changes the number of observers, leave out observers.replicas, so that an upgrade keeps the number.
+# autoscaler manages the observers, omit observers.replicas, so that `helm upgrade` does not reset their number.
 spec:
   voters:
     replicas: 3
     storage:
       size: 8Gi
 
-# `helm test` writes, reads and deletes a znode through the client Service. With spec.networkPolicy, allow the pods of the
-# namespace. The test has no client certificate: turn it off if spec.config has ssl.clientAuth: need, or if the issuer of
-# the servers' certificate provides no ca.crt.
+# `helm test` writes, reads and deletes a znode through the client Service. If spec.networkPolicy is set, it must allow
+# clients from the ensemble's namespace. The test has no client certificate, so disable it if spec.config sets
+# ssl.clientAuth: need. Also disable it if the issuer of the servers' certificate provides no ca.crt.
 test:
   enabled: true
-  # Image of the server. Defaults to spec.image, and then to the image with this chart's appVersion.
+  # Server image that the test pod runs. Defaults to spec.image, or else to the image with this chart's appVersion.
   image: ""

@@ -1,4 +1,5 @@
-# A backup that never had a snapshot is late from when it was wanted on.
+# Until the first snapshot is uploaded, zke_backup_archived_at_seconds is the creation time of the backup's StatefulSet,
+# so ZkBackupLate also fires for a backup that has never worked.
 groups:
   - name: quorate.backup
     rules:

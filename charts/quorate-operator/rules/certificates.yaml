@@ -1,5 +1,5 @@
-# By the share of a life that is left, which is as good for a day as for a year. What a server shows counts as
-# well as what the operator has: a server may not have taken the new one.
+# The thresholds are fractions of the lifetime, so they suit both short-lived and long-lived certificates. The rules
+# check each server's certificate as well as the Secret's, because a server may have failed to load a renewed one.
 groups:
   - name: quorate.certificates
     rules:

@@ -1,9 +1,11 @@
-# Every member counts the elections that it takes part in, so that the most of any one counts. Those of observers
-# tell of their own links. A pod that starts again has a new series, hence the sums before the maximum.
+# Each member counts the elections that it takes part in, so the rules use the maximum over the voters. Observers are
+# excluded: their elections reflect only their own connection. A recreated pod has a new series, hence the sum by pod
+# before the maximum.
 groups:
   - name: quorate.elections
     rules:
-      # A voter on a bad line takes part in elections of its own. Those of the ensemble end with a new epoch.
+      # A voter with an unreliable network counts elections that do not affect the leader. ZkElectionChurn therefore
+      # also requires the epoch to rise, as it does with each new leader.
       - record: ensemble:zk_epoch:current
         expr: |
           max by (namespace, ensemble) (zk_epoch)
@@ -45,8 +47,8 @@ groups:
             Unplanned elections in $(electionChurn.window): {{ $value | printf "%.0f" }}.
 
       - alert: ZkElectionSlow
-        # A server that starts may look for the others for a while, and one that is cut off for as long as
-        # it is: what counts is the best of at least two voters that lost their leader.
+        # A starting or partitioned server can search for a leader for a long time while the ensemble is healthy. So
+        # require that at least two voters lost their leader, and use the fastest of them.
         expr: |
           min by (namespace, ensemble) (
             histogram_quantile(0.99,

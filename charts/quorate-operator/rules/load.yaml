@@ -46,7 +46,7 @@ groups:
             {{ $labels.limit }} {{ $value | printf "%.0f" }} times in five minutes: clients wait or are refused.
 
       - alert: ZkSessionExpiryBurst
-        # Whether one server counts an expiry or all do: the most of any one.
+        # The maximum over the servers is correct whether one server counts an expiry or all of them do.
         expr: |
           max by (namespace, ensemble) (
             sum by (namespace, ensemble, pod) (increase(zk_sessions_expired_total[5m]))

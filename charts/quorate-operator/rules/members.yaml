@@ -1,16 +1,16 @@
-# A member that is synchronizing is not in sync yet, which is no cause for a warning.
+# Replication lag of voters and observers. A member that is synchronizing gets a grace period before the warning.
 groups:
   - name: quorate.members
     rules:
-      # One series per member, also while one operator takes over from another.
+      # One series per member, even while two operators export it during a failover.
       - record: member:zke_member_info:one
         expr: |
           topk by (namespace, ensemble, member) (1,
             max by (namespace, ensemble, member, pod, zone) (zke_member_info)
           )
 
-      # The lag of each member, which its leader tells, with the pod and zone of that member if there is an
-      # operator to tell them.
+      # The lag of each member as the leader reports it, joined with the member's pod and zone if an operator exports
+      # them.
       - record: member:zk_member_lag_seconds:placed
         expr: |
           max by (namespace, ensemble, member, role) (zk_member_lag_seconds)
@@ -24,11 +24,11 @@ groups:
           member:zk_member_lag_seconds:placed
           and on (namespace, ensemble, member) zk_member_synced == 1
 
-      # The leader disconnects a voter that lags by syncLimit, an observer whose queue is full, and a member that is
-      # not in sync within initLimit, and these start over. So the lag of a member on a slow network goes up and down,
-      # with gaps, and the member may never be in sync. The median detects that, and ignores short peaks. A member
-      # that synchronizes once may take syncSeconds without a warning. A snapshot that moves has no time limit, so on a
-      # slow network it may never end.
+      # The leader disconnects a voter that lags by syncLimit, an observer whose queue is full, and a member that does
+      # not synchronize within initLimit. These members then reconnect, so on a slow network the lag is a sawtooth with
+      # gaps, and the member may never be in sync. The median detects that and ignores short peaks. A single
+      # synchronization may take syncSeconds without a warning. That bound is needed because the servers put no time
+      # limit on a snapshot transfer that makes progress.
       - alert: ZkVoterSyncLag
         expr: |
           quantile_over_time(0.5, member:zk_member_lag_seconds:placed{role="voter"}[$(voterSyncLag.window)])
@@ -68,7 +68,7 @@ groups:
             Voter {{ $labels.member }}{{- with $labels.pod }} ({{ . }}){{ end }} has been {{ $value | humanizeDuration }} behind the leader
             for half of the last $(voterSyncLag.window).
 
-      # An observer that synchronizes once may take syncSeconds without a warning, as above.
+      # As for voters, a single synchronization may take syncSeconds without a warning.
       - alert: ZkObserverSyncLag
         expr: |
           quantile_over_time(0.5, member:zk_member_lag_seconds:placed{role="observer"}[$(observerSyncLag.window)])

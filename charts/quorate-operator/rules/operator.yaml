@@ -16,7 +16,7 @@ groups:
             ready or the spec is reverted.
 
       - alert: ZkeDegraded
-        # DeadlineExceeded is ZkeRolloutStalled.
+        # ZkeRolloutStalled covers the reason DeadlineExceeded.
         expr: |
           max by (namespace, ensemble, reason) (
             zke_condition{type="Degraded", status="True", reason!="DeadlineExceeded"}
@@ -30,7 +30,7 @@ groups:
             The condition Degraded is True with the reason {{ $labels.reason }}; its message says what to do.
 
       - alert: ZkeSuspendedTooLong
-        # While one operator takes over from another neither says anything.
+        # last_over_time bridges an operator failover, during which no operator exports the metric.
         expr: |
           max by (namespace, ensemble) (last_over_time(zke_suspended[5m])) == 1
         for: $(suspendedTooLong.for)
@@ -43,7 +43,7 @@ groups:
             nothing.
 
       - alert: ZkeReconcileOverdue
-        # At rest an ensemble is looked at twice a minute. While one operator takes over from another nobody says when.
+        # An idle ensemble is reconciled every 30 s. The metric is absent during an operator failover.
         expr: |
           time() - max by (namespace, ensemble) (zke_looked_at_seconds) > $(reconcileOverdue.seconds)
         for: $(reconcileOverdue.for)
@@ -68,7 +68,7 @@ groups:
             serving clients, but nothing is repaired, changed or renewed.
 
       - alert: ZkeReconcileErrors
-        # Conflicts with other writers and a lost Lease are part of normal life.
+        # Write conflicts and the loss of the Lease occur in normal operation.
         expr: |
           sum by (namespace, kind) (
             increase(quorate_operator_errors_total{kind!~"conflict|not_leading"}[10m])

@@ -1,11 +1,11 @@
-# $(ALERT.NAME) is a threshold of the chart's values. What is recorded is in the group of the alerts that need
-# it, since groups are not evaluated at one time.
+# The chart replaces $(ALERT.NAME) with the value under monitoring.rules.thresholds. Recording rules are in the same
+# group as the alerts that use them, because Prometheus evaluates groups at different times.
 groups:
   - name: quorate.quorum
     rules:
-      # Voters of the newest config that any pod told of in an hour: servers that are down tell nothing, and those
-      # that were removed tell of more. Only pods that are still there count, so that it ends with the last one,
-      # and an ensemble made anew under the same name begins anew.
+      # The number of voters in the newest config that any pod has reported in the last hour. Servers that are down
+      # report nothing, and removed servers report an outdated config. Only pods that are still scrape targets count, so
+      # the series ends with the last pod, and an ensemble that is recreated under the same name does not inherit it.
       - record: ensemble:zk_config_voters:last
         expr: |
           max by (namespace, ensemble) (
@@ -20,7 +20,7 @@ groups:
               )
           )
 
-      # Voters that have what the leader has, itself included; 0 without a leader.
+      # Voters in sync with the leader, including the leader; 0 if there is no leader.
       - record: ensemble:zk_synced_voters:current
         expr: |
           max by (namespace, ensemble) (zk_synced_voters)
@@ -42,8 +42,8 @@ groups:
             are possible.
 
       - alert: ZkQuorumLost
-        # The servers say it while they run, the operator also when there are none. In a migration, only the operator
-        # sees all voters.
+        # Combines the servers' metrics with the operator's condition, which also exists when no server is running.
+        # During a migration, only the operator sees all voters.
         expr: |
           (
             ensemble:zk_synced_voters:current
@@ -66,8 +66,8 @@ groups:
             {{ $value }} voters are in sync with a leader, which is not a majority. No writes are possible.
 
       - alert: ZkQuorumAtRisk
-        # One voter alone has none to lose. What an operation takes away it brings back, and when it
-        # does not, ZkeRolloutStalled says so.
+        # Excludes ensembles of one or two voters, which have no redundancy to lose, and operations that stop a voter on
+        # purpose. ZkeRolloutStalled fires if that voter does not return.
         expr: |
           ensemble:zk_synced_voters:current
           == on (namespace, ensemble) floor(ensemble:zk_config_voters:last / 2) + 1
@@ -104,8 +104,8 @@ groups:
             name. Clients may see different data.
 
       - alert: ZkMemberDiverged
-        # A counter of the process, which goes on when the server has the data of the others: an hour without
-        # another mismatch is the end of it.
+        # The counter is not reset when the server repairs itself, so the alert resolves after an hour without a new
+        # mismatch.
         expr: |
           max by (namespace, ensemble, pod) (
             digest_mismatches_count{ensemble!=""} > 0

@@ -2,7 +2,7 @@ groups:
   - name: quorate.storage
     rules:
       - alert: ZkDiskStalled
-        # An fsync that never ends is in no histogram.
+        # ZkFsyncSlow cannot detect this: an fsync that never returns is not recorded in the histogram.
         expr: |
           max by (namespace, ensemble, pod) (zk_disk_wait_seconds) > $(diskStalled.seconds)
           or max by (namespace, ensemble, pod) (increase(zk_disk_step_downs_total[10m])) > 0
@@ -71,7 +71,7 @@ groups:
             {{ $labels.namespace }}/{{ $labels.ensemble }} is free. A server whose disk is full stops.
 
       - alert: ZkSnapshotStale
-        # By transactions and not by time: an ensemble that is not written to needs no snapshot.
+        # Counts transactions, not time, because an ensemble without writes needs no snapshot.
         expr: |
           max by (namespace, ensemble, pod) (zk_snapshot_txns_since_last) > $(snapshotStale.transactions)
         for: $(snapshotStale.for)

@@ -15,7 +15,7 @@ groups:
             zone has no endpoints.
 
       - alert: ZkZoneToleranceLost
-        # A single voter is in a single zone.
+        # Excludes ensembles with one voter, which can never tolerate the loss of a zone.
         expr: |
           max by (namespace, ensemble, reason) (zke_condition{type="ZoneFaultTolerant", status="False"})
           unless on (namespace, ensemble) ensemble:zk_config_voters:last == 1
