@@ -1,5 +1,5 @@
-# Three voters, spread over zones and hosts as far as the cluster has them.
-# Clients connect to the Service demo-client on port 2181.
+# The demo: three voters, spread over zones and nodes where the cluster allows. Clients connect to demo-client:2181.
+# This is not production sizing: the resources are minimal so that it fits on a laptop. See production.yaml.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
-# An ensemble with the additions that platform teams usually make. It needs the service account `orders`, images of your
-# own for the two containers, and these values in the operator's chart:
+# An ensemble with common platform customizations. See docs/platforms.md. It needs the service account `orders`, your own
+# images for the two extra containers, and these values in the operator's chart:
 #
 #   pods: {allow: [containers, securityContext], allowedServiceAccounts: [orders]}
 apiVersion: quorate.dev/v1alpha1

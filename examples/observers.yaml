@@ -1,0 +1,22 @@
+# Observers serve reads in their zone and do not vote. Clients connect to the Service of their zone, such as
+# orders-observer-eu-1a. See docs/kubernetes.md.
+apiVersion: quorate.dev/v1alpha1
+kind: ZkEnsemble
+metadata:
+  name: orders
+spec:
+  voters:
+    replicas: 3
+    storage: {size: 10Gi}
+  observers:
+    # The total for all zones. Omit it if an autoscaler manages the number.
+    replicas: 6
+    # Values of the node label topology.kubernetes.io/zone.
+    zones:
+      - {name: eu-1a, minReplicas: 1}
+      - {name: eu-1b}
+      - {name: eu-1c}
+    resources:
+      # An observer holds all data, so it needs as much memory as a voter.
+      requests: {cpu: 250m, memory: 512Mi}
+      limits: {memory: 512Mi}
