@@ -1,5 +1,5 @@
-//! Does with the crate `zookeeper-client` what any client needs, and prints what worked as one
-//! line of JSON. Its one argument is the connect string; exit code 0 only when everything held.
+//! Smoke test with the `zookeeper-client` crate: runs the basic client operations and prints the results as one line of
+//! JSON. The only argument is the connect string. Exits with 0 only if every check passes.
 
 use std::future::Future;
 use std::process::ExitCode;

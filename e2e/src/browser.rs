@@ -1,5 +1,4 @@
-//! A real browser without a window: Chromium of Debian, driven by chromedriver, for tests of the page on
-//! the admin port.
+//! Headless Chromium from Debian, driven through chromedriver, for tests of the web UI on the admin port.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -19,17 +18,17 @@ use tokio::runtime::{self, Runtime};
 use crate::peers::{Process, ports, wait_for};
 use crate::shell;
 
-/// How long chromedriver and Chromium may take to start, on a machine that compiles.
+/// Startup timeout for chromedriver and Chromium, long enough for a machine that is busy compiling.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long a page may take to show something that does not depend on servers.
+/// Timeout for the page to display content that does not depend on the servers.
 const SHOW_LIMIT: Duration = Duration::from_secs(10);
 
-/// A browser with one tab; it ends when it is dropped.
+/// A headless browser with one tab. Dropping it closes the browser.
 pub struct Browser {
     runtime: Runtime,
     client: Option<Client>,
-    // Dropped after the session is closed, which ends Chromium in order.
+    // Dropped after the WebDriver session is closed, so that Chromium shuts down cleanly.
     _driver: Process,
     _directory: TempDir,
 }

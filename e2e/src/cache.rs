@@ -1,5 +1,5 @@
-//! The one directory outside of the checkout where built tools and clusters are kept.
-//! `QUORATE_CACHE` moves it.
+//! The cache directory outside the checkout, which holds built tools and cluster state. `QUORATE_CACHE` overrides its
+//! location.
 
 use std::env;
 use std::fs::{self, File};

@@ -1,7 +1,8 @@
-//! The certificate matrix: which keys, signatures, encodings, host names and trust anchors each kind of server accepts.
+//! Certificate compatibility matrix: tests which keys, signatures, encodings, host names and trust anchors Quorate and
+//! Apache ZooKeeper accept.
 //!
-//! Each case is tried as a client of a standalone server, and as the identity of both servers of an ensemble. Quorate must
-//! log the true cause of a refusal, and docs/tls.md must list each difference from Apache.
+//! Each case is used as the client certificate against a standalone server, and as the identity of both servers of an
+//! ensemble. Quorate must log the real cause of a rejection, and docs/tls.md must list each difference from Apache.
 
 mod cases;
 mod files;
@@ -23,7 +24,7 @@ use files::{Files, PASSWORD};
 
 const LIMIT: Duration = Duration::from_secs(40);
 
-/// What either kind of server logs when it cannot use its keys, or a handshake with another server fails.
+/// Log fragments that show that Quorate or Apache could not load its keys, or failed a TLS handshake with a peer.
 const FAILURES: [&str; 5] = [
     "TLS: ",
     "SSLHandshakeException",
@@ -32,14 +33,14 @@ const FAILURES: [&str; 5] = [
     "SSLException",
 ];
 
-/// What Apache logs if the other server shows no certificate. A server that is still starting can cause it once.
+/// Apache logs this if a peer presents no certificate. A peer that is still starting can also cause it once.
 const SILENT_FAILURE: &str = "Exception reading or writing challenge";
 const SILENT_FAILURES_MIN: usize = 4;
 
-/// What to run.
+/// Command-line options of the certificate matrix.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
-    /// The cases whose names contain one of these. Defaults to all.
+    /// Run only the cases whose names contain one of these strings. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<String>,
     /// Check only Quorate's expected results, without Apache's servers.
@@ -47,7 +48,7 @@ pub struct Plan {
     pub alone: bool,
 }
 
-/// Whether a role was accepted, and the logs.
+/// Whether the certificate was accepted, and the server logs.
 type Outcome = (bool, String);
 
 /// Runs the cases.

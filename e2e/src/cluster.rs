@@ -1,12 +1,11 @@
-//! A Kubernetes cluster of three nodes in three zones on one Linux machine, with real API server,
-//! scheduler, kubelets and containers, and without Docker or virtual machines.
+//! Runs a Kubernetes cluster of three nodes in three zones on one Linux machine. It has a real API server, scheduler,
+//! kubelets and containers, and needs neither Docker nor virtual machines.
 //!
-//! A node is a network namespace with its own containerd, kubelet, kube-proxy and cgroup; the
-//! control plane runs on the host's side of the bridge between them. What is left out: nodes share
-//! the kernel, the disk and the process table, kubelets ask nobody who they are, and there is one
-//! cluster in a network namespace, for the addresses are fixed.
+//! Each node is a network namespace with its own containerd, kubelet, kube-proxy and cgroup. The control plane runs on
+//! the host side of the bridge that connects them. Limitations: the nodes share the kernel, disk and process table;
+//! kubelets do not authenticate callers; and addresses are fixed, so a network namespace can hold only one cluster.
 //!
-//! With `KUBECONFIG` set, all of this stays out of the way and that cluster is used.
+//! If `KUBECONFIG` is set, the harness uses that cluster instead of starting one.
 
 use std::env;
 use std::fs::{self, File};
@@ -18,14 +17,14 @@ use crate::progress::Progress;
 use crate::tools::kubernetes::Release;
 use crate::tools::{self, Tools};
 
-/// An API server on its bad days.
+/// Fault injection for the API server.
 pub mod bad_api;
 mod cgroups;
 mod containerd;
 /// etcd, API server, controllers and scheduler.
 pub mod control_plane;
 mod credentials;
-/// The name server.
+/// Cluster DNS.
 pub mod dns;
 mod down;
 mod kernel;
@@ -33,18 +32,18 @@ pub mod kind;
 mod kubelet;
 /// Names, addresses and paths.
 pub mod layout;
-/// The loss of a node.
+/// Simulated node outages.
 pub mod lost;
 mod mounts;
-/// The nodes' network, and faults in it.
+/// The node network and its fault injection.
 pub mod network;
 mod objects;
-/// Detached processes.
+/// Management of detached processes.
 pub mod processes;
 pub mod provisioner;
-/// Pods behind thin lines.
+/// Bandwidth throttling for pods.
 pub mod slow;
-/// What is written down about a running cluster.
+/// The state file of a running cluster.
 pub mod state;
 mod up;
 

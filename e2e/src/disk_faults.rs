@@ -1,5 +1,5 @@
-//! Disks that damage files, are full, or fail: three servers, of which one has such a disk. Nothing
-//! that was acknowledged is lost, and that server heals, or stops and names the file and the remedy.
+//! Disk fault tests: one of three servers has corrupt files, a full disk or I/O errors. No acknowledged write may be
+//! lost. The affected server must either recover, or exit with a message that names the file and the remedy.
 
 pub(crate) mod bad_disk;
 mod damage;
@@ -16,7 +16,7 @@ use clap::Args;
 use crate::progress::Progress;
 use place::Place;
 
-/// What to run.
+/// Command-line options of the disk fault tests.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
     /// Number of times that each kind of file is damaged.

@@ -1,4 +1,4 @@
-//! The pages of `docs/`, and running the commands in them. The checks that need no cluster are in `xtask`.
+//! Extracts and runs the shell commands in the `docs/` pages. The checks that need no cluster are in `xtask`.
 
 pub mod blocks;
 pub mod place;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// The directory of the pages, in this checkout.
+/// The documentation directory, relative to the repository root.
 pub const DOCS: &str = "docs";
 
 /// The root of this checkout.

@@ -1,4 +1,4 @@
-//! Bad input for running servers: garbage on their ports, and snapshots that they must refuse.
+//! Helpers for invalid-input tests: malformed network traffic, and directory digests that detect changed files.
 
 pub mod garbage;
 pub mod snapshot_of;

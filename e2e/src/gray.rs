@@ -1,7 +1,8 @@
-//! Gray failures: one server runs and answers, but its disk hangs or is slow, or one of its ports loses packets in one
-//! direction. The others are a healthy quorum, so writes must go on. Needs the rights of root.
+//! Gray failure tests: one server stays up and responds, but its disk hangs or is slow, or one of its ports drops
+//! packets in one direction. The other servers are a healthy quorum, so writes must continue. Requires root.
 //!
-//! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file system.
+//! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file
+//! system.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,19 +17,19 @@ use crate::peers::{Settings, admin};
 use crate::plain_http;
 use crate::progress::Progress;
 
-/// The longest time without an acknowledged write.
+/// Maximum allowed time without an acknowledged write.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
-/// How long each failure lasts: longer than `syncLimit`, and than the longest gap.
+/// Duration of each failure. It exceeds both `syncLimit` and `GAP_MAX`.
 const FAILURE: Duration = Duration::from_secs(13);
 
-/// An fsync of a slow disk.
+/// Latency of each fsync on the slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(1500);
 
 /// The id of the observer.
 const OBSERVER: u8 = 4;
 
-/// The role of the sick server.
+/// The role of the faulty server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Role {
     /// The leader.
@@ -39,30 +40,30 @@ pub enum Role {
     Observer,
 }
 
-/// What is wrong with it.
+/// The gray failure to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Failure {
-    /// No fsync ends.
+    /// Every fsync hangs.
     HungDisk,
     /// Each fsync takes 1.5 seconds.
     SlowDisk,
-    /// It receives nothing on quorum connections.
+    /// Inbound packets on quorum connections are dropped.
     QuorumIn,
-    /// Nothing that it sends on quorum connections arrives.
+    /// Outbound packets on quorum connections are dropped.
     QuorumOut,
-    /// It receives nothing on election connections. The leader is restarted, so that there is an election.
+    /// Inbound packets on election connections are dropped. The leader is restarted to force an election.
     ElectionIn,
-    /// Nothing that it sends on election connections arrives. The leader is restarted.
+    /// Outbound packets on election connections are dropped. The leader is restarted to force an election.
     ElectionOut,
 }
 
-/// What to run.
+/// Command-line options of the gray failure tests.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
-    /// The roles. Defaults to all.
+    /// Roles of the faulty server to test. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub roles: Vec<Role>,
-    /// The failures. Defaults to all.
+    /// Failures to inject. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub failures: Vec<Failure>,
 }

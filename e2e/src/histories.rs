@@ -1,11 +1,10 @@
-//! Histories of clients of live ensembles under faults, checked for linearizability.
+//! Jepsen-style linearizability tests on live ensembles.
 //!
-//! Clients on all servers read (after a sync), create, set and delete a few nodes, most writes only if
-//! the node has the version that they saw last. Servers are killed, paused and parted meanwhile
-//! (`nemesis`); every server lives in a network namespace of its own. What the clients saw is
-//! then given to porcupine, with a model of a node (`e2e/histories/main.go`): every write, and every
-//! read after a sync, must have happened at one moment between its sending and its answer. Only
-//! the stale reads of Apache's servers are left out (`record`).
+//! Clients on all servers read (after a sync), create, set and delete a few znodes. Most writes are conditional on the
+//! last version seen. Meanwhile `nemesis` kills, pauses and partitions servers, each of which has its own network
+//! namespace. Porcupine checks the recorded history against a model of a znode (`e2e/histories/main.go`): every write,
+//! and every read after a sync, must take effect atomically between its request and its response. Only stale reads from
+//! Apache servers are excluded (see `record`).
 
 mod check;
 mod client;
@@ -33,25 +32,25 @@ use client::{Recorder, Shared};
 use nemesis::{Counts, Nemesis};
 use record::Operation;
 
-/// Clients at one time.
+/// Number of concurrent clients.
 const CLIENTS: usize = 9;
 
-/// How long faults happen before a history is checked.
+/// Duration of fault injection in each round, before the history is checked.
 const ROUND: Duration = Duration::from_secs(30);
 
-/// How long clients work after the last fault.
+/// Time for which clients keep working after the last fault.
 const CALM: Duration = Duration::from_millis(700);
 
-/// How long that may take to get answers again.
+/// Timeout for clients to receive responses again after the last fault.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(30);
 
-/// Session time-out of the clients, and their patience: some give up what is held for them.
+/// Session and reply timeouts to choose from. With the shorter one, clients may abandon a suspended connection.
 const CLIENT_LIMITS: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(8)];
 
-/// What switches on that connections outlive the leader, and that it transfers the leadership.
+/// Settings that enable connection suspension during elections, and leadership transfer.
 const HOLD: [&str; 2] = ["quorate.hold.timeMaxMs=5000", "quorate.handOver=true"];
 
-/// What to run.
+/// Command-line options of the linearizability tests.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
     /// Total duration in minutes.
@@ -66,18 +65,18 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// What was checked.
+/// Totals over all checked histories.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// Histories, operations in them, operations of unknown outcome, nodes.
+    /// Number of histories.
     pub histories: usize,
-    /// Operations in them.
+    /// Number of operations in all histories.
     pub operations: usize,
-    /// Those whose outcome is unknown.
+    /// Number of operations whose outcome is unknown.
     pub open: usize,
     /// Reads left out, because an Apache server answered them under a deposed leader.
     pub deposed: usize,
-    /// Nodes.
+    /// Number of distinct znodes.
     pub keys: usize,
     /// Faults by kind.
     pub faults: Counts,
@@ -144,7 +143,7 @@ fn kept(scratch: &TempDir) -> String {
     scratch.path().display().to_string()
 }
 
-/// One ensemble, for several rounds.
+/// A run of several rounds on one ensemble.
 struct Trial<'a> {
     progress: &'a Progress,
     checker: &'a Checker,

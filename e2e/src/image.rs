@@ -1,9 +1,9 @@
-//! Container images without Docker: one static binary on an empty base, written as an archive and
-//! given to the container runtimes of the nodes.
+//! Builds container images without Docker, and imports them into the nodes' container runtimes. An image is one static
+//! binary on an empty base.
 
-/// The archive's layout.
+/// The image archive format.
 pub mod archive;
-/// Bringing an archive to the nodes.
+/// Image import into the cluster nodes.
 pub mod load;
 
 pub use archive::{Image, write};

@@ -1,4 +1,4 @@
-//! `kill -9` at random points of a write load, again and again: no acknowledged write may be lost.
+//! Repeatedly kills servers with SIGKILL at random moments under a write load. No acknowledged write may be lost.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,29 +9,29 @@ use crate::lab::Lab;
 use crate::peers::{Kind, Settings};
 use crate::progress::Progress;
 
-/// Longest time that the load runs between two kills.
+/// Maximum time that the load runs between two kills.
 const BETWEEN_KILLS_MAX: Duration = Duration::from_millis(150);
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 4;
 
-/// What to do to whom.
+/// Parameters of the kill loop.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
-    /// Which program.
+    /// The server implementation under test.
     pub kind: Kind,
-    /// How many servers.
+    /// Number of servers.
     pub servers: usize,
-    /// How many times.
+    /// Number of kills.
     pub kills: u32,
-    /// Decides who is killed when.
+    /// Random seed for the victims and the timing.
     pub seed: u64,
 }
 
-/// What came out.
+/// Results of the kill loop.
 #[derive(Debug)]
 pub struct Summary {
-    /// Nodes that were acknowledged and found.
+    /// Number of acknowledged znodes that were verified.
     pub nodes: usize,
     /// Longest time from a kill to the next acknowledged write.
     pub longest_gap: Duration,

@@ -1,14 +1,13 @@
-//! Quorate on a cluster: what a person does with kubectl and Helm, done by program; the demo and the
-//! end-to-end tests.
+//! Drives Quorate on Kubernetes with kubectl and Helm, as a user would. Provides the demo and the end-to-end checks.
 //!
-//! Addresses of Services and pods are reachable only from a node. In the harness's own cluster the
-//! tool therefore starts itself again inside a node's network namespace for whatever talks to them.
+//! Service and pod addresses are reachable only from a node. On the harness's own cluster, the tool therefore
+//! re-executes itself inside a node's network namespace for the steps that connect to them.
 
 mod authority;
 /// The end-to-end checks.
 pub mod checks;
 mod connect;
-/// What `demo` does.
+/// The `demo` subcommand.
 pub mod demo;
 mod images;
 mod install;
@@ -33,15 +32,15 @@ use anyhow::{Context, Result};
 use crate::cluster::{self, Layout};
 use crate::progress::Progress;
 
-/// Where the operator runs.
+/// The namespace of the operator.
 const OPERATOR_NAMESPACE: &str = "quorate-system";
 
 const CLIENT_PORT: u16 = 2181;
 
-/// A cluster with the operator on it.
+/// A cluster with the operator installed.
 #[derive(Debug)]
 pub struct Installed {
-    /// Client of its API.
+    /// A kubectl configured for the cluster.
     pub kubectl: Kubectl,
     layout: Layout,
 }

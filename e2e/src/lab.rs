@@ -1,6 +1,7 @@
-//! What the fault tests share: an ensemble, a write load on it, faults, and the check that nothing is lost.
+//! The shared fixture of the fault tests: an ensemble, a write load, fault injection, and verification that no
+//! acknowledged write is lost.
 //!
-//! `kill_loop`, `mixed`, `reconfig`, `migrate`, `transfers` and `histories` only say which faults come when.
+//! `kill_loop`, `mixed`, `reconfig`, `migrate`, `transfers` and `histories` only define the fault schedule.
 
 pub mod check;
 mod faults;
@@ -23,17 +24,17 @@ pub use mix::Mix;
 use network::Network;
 use random::Random;
 
-/// An ensemble under test.
+/// An ensemble under test, with its write load and its optional partitionable network.
 #[derive(Debug)]
 pub struct Lab {
     load: Option<Load>,
     /// The servers.
     pub ensemble: Ensemble,
-    /// Removed after the servers that are in it.
+    /// Declared after `ensemble`, so that the servers stop before their namespaces are removed.
     network: Option<Network>,
-    /// Decides the faults.
+    /// Seeded random generator that chooses the faults.
     pub random: Random,
-    /// Kills, restarts and partitions so far.
+    /// Number of kills, restarts and partitions so far.
     pub faults: u32,
 }
 

@@ -1,11 +1,11 @@
-//! What the end-to-end tests stand on: a real Kubernetes of three nodes in three zones on a bare
-//! Linux machine, without Docker, and images for it.
+//! The end-to-end test harness: local ensembles of Quorate and Apache ZooKeeper, fault injection, and a three-node,
+//! three-zone Kubernetes cluster that runs on a plain Linux machine without Docker.
 //!
-//! The binary of this crate is the hand tool around the same functions. Everything it brings up is
-//! written down in a state directory, so that any later process can take it down again.
+//! The crate's binary exposes the same functions on the command line. A cluster is recorded in a state directory, so
+//! that any later process can tear it down.
 
 pub mod browser;
-/// Where built tools and the state of clusters are kept.
+/// The cache directory for built tools and cluster state.
 pub mod cache;
 pub mod certificates;
 pub mod cluster;
@@ -24,15 +24,15 @@ pub mod migrate;
 pub mod mixed;
 pub mod monitoring;
 pub mod overload;
-/// Servers to talk to and to compare with.
+/// Local Quorate and Apache servers, and clients for them.
 pub mod peers;
 pub mod pictures;
-/// HTTP without a library, as far as tests need it.
+/// A minimal HTTP client for tests.
 pub mod plain_http;
-/// What the tool tells while it works.
+/// Progress output and polling.
 pub mod progress;
 pub mod reconfig;
-/// Running other programs.
+/// Helpers to run external programs.
 pub mod shell;
 pub mod suites;
 pub mod tools;

@@ -1,6 +1,6 @@
-//! Everything that clients and strangers can make a server hold, to its limit and all at once, on servers with
-//! little memory and few file descriptors. Clients that mean well must not notice, and when the others are gone,
-//! nothing of them is left.
+//! Resource exhaustion test: drives every resource that clients and unauthenticated connections can consume to its
+//! limit at once, on servers with little memory and few file descriptors. Well-behaved clients must be unaffected, and
+//! all resources must be released afterwards.
 
 pub(crate) mod cage;
 pub(crate) mod honest;
@@ -23,32 +23,31 @@ pub use pressure::Part;
 use pressure::{LARGE_LEN, LARGE_PATH, Pressure, SUPER, Target};
 use state::State;
 
-/// File descriptors of each server.
+/// File descriptor limit of each server.
 const DESCRIPTORS: u64 = 1024;
 
-/// Sessions that there may be: as many as can be made in some seconds.
+/// The session limit, low enough to be reached within a few seconds.
 const SESSIONS_MAX: u64 = 600;
 
-/// Large nodes: a snapshot of them fits into no socket.
+/// Number of large znodes, enough that a snapshot exceeds any socket buffer.
 const NODES: usize = 20;
 
-/// How long a client that means well may wait for an answer.
+/// Maximum allowed request latency for a well-behaved client.
 const LATENCY_MAX: Duration = Duration::from_secs(5);
 
-/// How long the others of an ensemble stand still, so that there is no leader.
+/// Time for which the other servers are paused, so that the ensemble has no leader.
 const LEADERLESS: Duration = Duration::from_secs(4);
 
-/// How long it may take until nothing is left.
+/// Timeout for the servers to release all resources after the load stops.
 const RETURN_MAX: Duration = Duration::from_secs(40);
 
-/// What a server may have more than before when all is over: the newest transactions, and what its allocator keeps
-/// of small pieces.
+/// Allowed memory growth after the test, for recent transactions and for small blocks that the allocator retains.
 const KEPT_MAX_BYTES: u64 = 64 << 20;
 
-/// The same for descriptors: connections that are on their way out, and another log file.
+/// Allowed growth in open file descriptors after the test, for closing connections and a new log file.
 const KEPT_MAX_DESCRIPTORS: usize = 8;
 
-/// What to do.
+/// Command-line options of the resource exhaustion test.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
     /// Number of servers: 1 or 3.

@@ -1,4 +1,5 @@
-//! System calls that only Linux has. Elsewhere they fail, so that the crate still compiles for the checks of the docs.
+//! Wrappers for Linux-only system calls. On other platforms they return an error, so that the crate still compiles
+//! there for the documentation checks.
 
 use std::fs::File;
 use std::io;

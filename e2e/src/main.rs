@@ -1,5 +1,5 @@
-//! The hand tool around the end-to-end harness: brings clusters up and down, writes and loads
-//! images, and breaks the network between nodes.
+//! The `quorate-e2e` command: runs the end-to-end tests, starts and stops clusters, builds and loads images, and
+//! partitions the network between nodes.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -28,7 +28,7 @@ use quorate_e2e::tools::Tools;
 use quorate_e2e::transfers;
 use quorate_e2e::twin;
 
-/// The name of the cluster where none is given.
+/// The default cluster name.
 const CLUSTER: &str = "quorate";
 
 /// End-to-end tests of Quorate, with a Kubernetes cluster on this machine.

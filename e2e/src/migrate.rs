@@ -1,6 +1,6 @@
-//! Live migration: under a write load and with clients that others wrote, one server after the other
-//! is replaced by one of the other kind, until all are, and back again; on the same data directories,
-//! or on empty ones by changes of the members.
+//! Live migration test. Under a write load and with third-party clients, it replaces the servers one at a time with the
+//! other implementation, and then migrates back. The new servers either reuse the data directories, or join empty
+//! through reconfiguration.
 
 mod in_place;
 mod losses;
@@ -18,19 +18,19 @@ use crate::peers::{Kind, Settings, programs};
 use crate::progress::Progress;
 use losses::Turn;
 
-/// Clients of each program.
+/// Number of clients per client program.
 const CLIENTS: usize = 6;
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 4;
 
-/// Pause of each after a write: the clients that others wrote are to get their turns.
+/// Pause after each write, which leaves capacity for the third-party clients.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Writes between two replacements, some snapshots' worth.
+/// Number of writes between two server replacements, enough for several snapshots.
 const BETWEEN: u64 = 600;
 
-/// What to run.
+/// Command-line options of the live migration test.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
     /// Kind of the servers at the beginning.
@@ -54,14 +54,14 @@ pub struct Arguments {
     pub one_way: bool,
 }
 
-/// An ensemble on its way.
+/// The state of a migration in progress.
 struct Migration<'a> {
     progress: &'a Progress,
     settings: Settings,
     lab: &'a mut Lab,
-    /// What was done when.
+    /// The completed steps, with their time intervals.
     turns: Vec<Turn>,
-    /// Longest time without a write.
+    /// Longest time without an acknowledged write.
     longest: Duration,
     replaced: u32,
 }

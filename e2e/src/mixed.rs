@@ -1,6 +1,6 @@
-//! Ensembles of Apache's servers and ours under a write load: each kind leads in turn, leaders are
-//! killed, servers restarted, networks partitioned, learners left so far behind that they need a
-//! snapshot. At the end every acknowledged write is on every member, and all hold the same.
+//! Fault tests of mixed Apache and Quorate ensembles under a write load. Each implementation leads in turn. The test
+//! kills leaders, restarts servers, partitions the network, and lets learners fall far enough behind to need a
+//! snapshot. At the end, all members must have every acknowledged write and identical data.
 
 mod scenario;
 
@@ -12,7 +12,7 @@ use clap::Args;
 use crate::lab::Mix;
 use crate::progress::Progress;
 
-/// What to run.
+/// Command-line options of the mixed ensemble tests.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
     /// Voters and observers, a for Apache and q for Quorate, e.g. aqq/q. Defaults to all mixes.
@@ -32,18 +32,18 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// What one mix went through.
+/// Results of the test of one mixed ensemble.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// Acknowledged nodes that were found on every member.
+    /// Number of acknowledged znodes that were verified on every member.
     pub nodes: usize,
-    /// How often a server of Apache led, and one of ours.
+    /// Number of times that an Apache server led, and that a Quorate server led.
     pub led: [u32; 2],
-    /// Kills, restarts, partitions.
+    /// Number of kills, restarts and partitions.
     pub faults: u32,
-    /// How often a server of Apache ended by itself, by a defect of its own.
+    /// Number of Apache server crashes caused by known Apache bugs.
     pub ended_itself: u32,
-    /// Digests at one zxid that were compared.
+    /// Number of digests that were compared at an equal zxid.
     pub digests: usize,
 }
 

@@ -1,7 +1,7 @@
-//! What the chart brings for Prometheus and Grafana: the committed renders of it, and what its rules and
-//! dashboards ask for.
+//! Reads the chart's Prometheus rules and Grafana dashboards, extracts the metrics that they query, and generates the
+//! committed renders of the chart.
 //!
-//! The rules for a Prometheus of one's own are in `deploy/monitoring/rules.yaml`, the dashboards in
+//! The rules for a standalone Prometheus are in `deploy/monitoring/rules.yaml`, and the dashboards are in
 //! `charts/quorate-operator/dashboards`.
 
 use std::collections::BTreeMap;
@@ -15,32 +15,32 @@ use serde::Deserialize;
 use crate::progress::Progress;
 use crate::tools::{clients, debian};
 
-/// The chart, rendered by Helm.
+/// Helm rendering of the chart.
 pub mod chart;
-/// The dashboards and what they ask for.
+/// The Grafana dashboards and their queries.
 pub mod dashboards;
-/// Queries: the names of metrics in them.
+/// Metric names in PromQL queries.
 pub mod promql;
 
-/// The rules as Prometheus reads them without an operator of its own.
+/// The rule file for a Prometheus that runs without the Prometheus Operator.
 pub const RULES: &str = "deploy/monitoring/rules.yaml";
 
-/// A configuration of Prometheus that scrapes servers and operators, and reads the rules.
+/// A Prometheus configuration that scrapes the servers and operators, and loads the rules.
 pub const PROMETHEUS: &str = "deploy/monitoring/prometheus.yaml";
 
-/// The pages about alerts.
+/// Directory of the alert runbooks.
 pub const RUNBOOKS: &str = "docs/runbooks";
 
-/// The directory of promtool's tests of the rules: for each alert a file of its name, and others.
+/// Directory of the promtool unit tests. It has a file named after each alert, plus others.
 pub const RULE_TESTS: &str = "e2e/monitoring/rules";
 
-/// The metrics that rules and dashboards may ask for, one a line.
+/// File that lists the metrics that rules and dashboards may query, one per line.
 pub const METRICS: &str = "e2e/monitoring/metrics.txt";
 
-/// Queries that were written for Apache's servers, one a line.
+/// File that lists queries written for Apache ZooKeeper, one per line.
 pub const APACHE: &str = "e2e/monitoring/apache.txt";
 
-/// A file of rules.
+/// A Prometheus rule file.
 #[derive(Debug, Deserialize)]
 struct RuleFile {
     groups: Vec<Group>,
@@ -51,19 +51,19 @@ struct Group {
     rules: Vec<Rule>,
 }
 
-/// One rule: an alert, or a recording.
+/// An alerting or recording rule.
 #[derive(Debug, Deserialize)]
 pub struct Rule {
-    /// The name of an alert.
+    /// The alert name, for an alerting rule.
     pub alert: Option<String>,
-    /// The name of what is recorded.
+    /// The name of the recorded series, for a recording rule.
     pub record: Option<String>,
-    /// The query.
+    /// The PromQL expression.
     pub expr: String,
-    /// Labels that are added.
+    /// Labels that the rule adds.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Texts for people.
+    /// Human-readable annotations of an alert.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
 }

@@ -1,7 +1,8 @@
-//! Every request type at its worst legal size and count, on three servers with little memory, while other clients write.
+//! Overload test: sends every request type at its worst legal size and count to three memory-limited servers, while
+//! other clients write.
 //!
-//! Each case runs at scale 1 and at scale 10. There must be no election and no exit, memory must stay within the limit,
-//! and processor time may grow only a little faster than the scale.
+//! Each case runs at scale 1 and scale 10. There must be no election and no crash, memory must stay within the limit,
+//! and CPU time may grow only slightly faster than the scale.
 
 mod cases;
 mod requests;
@@ -18,28 +19,29 @@ use crate::progress::Progress;
 use cases::{CASES, Case};
 use requests::Run;
 
-/// Memory of each server, bytes.
+/// Memory limit of each server in bytes.
 const MEMORY: u64 = 512 << 20;
 
-/// The larger scale.
+/// The scale factor of the larger run of each case.
 const SCALE: usize = 10;
 
-/// How many times the processor time may grow with it: n log n, with room for caches. Quadratic work grows 100 times.
+/// Maximum factor by which CPU time may grow at scale 10. It allows O(n log n) plus cache effects; quadratic work would
+/// grow 100 times.
 const GROWTH_MAX: u32 = 25;
 
-/// Processor time below this is mostly noise.
+/// CPU times below this floor are mostly noise.
 const CPU_FLOOR: Duration = Duration::from_millis(200);
 
-/// The other clients must never wait this long.
+/// Maximum allowed request latency for the well-behaved clients.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// What to run.
+/// Command-line options of the overload test.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
-    /// The cases whose names contain one of these. Defaults to all.
+    /// Run only the cases whose names contain one of these strings. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Make the third server one of Apache's. It gets no client, and its work and memory are not judged.
+    /// Use Apache ZooKeeper for the third server. It gets no clients, and its CPU time and memory are not checked.
     #[arg(long)]
     pub mixed: bool,
 }

@@ -1,5 +1,5 @@
-//! Real servers of both kinds on loopback, and a client for them: what interop tests, fault tests
-//! and the benchmark stand on.
+//! Runs real Quorate and Apache ZooKeeper servers on loopback, and provides a client for them. The interop tests, fault
+//! tests and benchmarks build on this module.
 
 pub mod admin;
 pub mod apache;
@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// How often a condition is looked at.
+/// Polling interval of `wait_for`.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Looks at a condition until it yields a value.

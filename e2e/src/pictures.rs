@@ -1,4 +1,4 @@
-//! The pictures of the page in `docs/images`: of an ensemble in three zones with clients and some history.
+//! Generates the web UI screenshots in `docs/images`, from a three-zone ensemble with clients and some history.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,16 +11,16 @@ use crate::peers::client::flags::{EPHEMERAL, PERSISTENT};
 use crate::peers::{Client, Ensemble, Kind, Settings, admin};
 use crate::progress::Progress;
 
-/// What a phone shows at once, CSS pixels, and somewhat more.
+/// Height of the phone screenshot in CSS pixels: slightly more than one screen.
 const PHONE_HEIGHT: u32 = 1200;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// The digest of `super:pw`, as Apache's tool prints it.
+/// The system property that makes `super:pw` the super user.
 pub const SUPER_DIGEST: &str =
     "zookeeper.DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
-/// What to take.
+/// Command-line options of the screenshot generator.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Arguments {
     /// Directory for the screenshots.

@@ -1,4 +1,4 @@
-//! Requests of HTTP/1.0 without TLS, for servers of this machine and its namespaces.
+//! A minimal HTTP/1.0 client without TLS, for servers on this machine and in its network namespaces.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

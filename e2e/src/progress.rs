@@ -1,29 +1,29 @@
-//! Progress lines on standard error, each with the time since the start, so that a first run of
-//! many minutes shows that it lives. Standard output stays free for results.
+//! Prints timestamped progress lines to standard error, so that a long run visibly makes progress. Standard output is
+//! reserved for results.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// How often a condition is looked at while waiting for it.
+/// Polling interval while waiting for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often a wait says that it is still going on.
+/// Interval at which a wait repeats an unchanged progress line.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(15);
 
-/// A running job, as the person at the terminal sees it.
+/// Reports the progress of a running job on the terminal.
 #[derive(Debug)]
 pub struct Progress {
     started: Instant,
 }
 
-/// What one look at a condition found.
+/// The result of polling a condition once.
 #[derive(Debug)]
 pub enum Look<T> {
-    /// It holds.
+    /// The condition holds.
     Done(T),
-    /// Not yet; the text says how far it is.
+    /// The condition does not hold yet. The text describes the current state.
     Waiting(String),
 }
 

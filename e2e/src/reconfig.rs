@@ -1,6 +1,6 @@
-//! The matrix of reconfigurations: one server becomes three and five and one again, roles are swapped,
-//! addresses and ports change, the leader leaves, versions are wrong; the same again with the leader
-//! killed in the middle of each change.
+//! Tests a matrix of reconfigurations: growing from one server to three and five and back, swapping roles, changing
+//! addresses and ports, removing the leader, and wrong config versions. The matrix then repeats with the leader killed
+//! during each change.
 
 mod matrix;
 
@@ -10,7 +10,7 @@ use clap::Args;
 use crate::lab::Mix;
 use crate::progress::Progress;
 
-/// What to run.
+/// Command-line options of the reconfiguration matrix.
 #[derive(Debug, Clone, Args)]
 pub struct Arguments {
     /// The five servers, a for Apache and q for Quorate.
@@ -31,18 +31,18 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// What one turn went through.
+/// Results of one pass through the reconfiguration matrix.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// Changes that came into force.
+    /// Number of changes that took effect.
     pub changes: u32,
-    /// Of these, with a leader of Apache and with one of ours when they were asked for.
+    /// Number of changes requested under an Apache leader, and under a Quorate leader.
     pub led: [u32; 2],
-    /// Leaders killed.
+    /// Number of leaders killed.
     pub losses: u32,
-    /// Of these, such that the change was there without being asked for again.
+    /// Number of leader kills after which the change took effect without a retry.
     pub survived: u32,
-    /// Acknowledged nodes that were found in the end.
+    /// Number of acknowledged znodes that were verified at the end.
     pub nodes: usize,
 }
 

@@ -1,5 +1,4 @@
-//! Runs other programs and turns their failure into an error that shows the command and what it
-//! wrote.
+//! Runs external programs, and turns a failure into an error that includes the command and its output.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,10 +10,10 @@ use anyhow::{Context, Result, bail};
 
 use crate::progress::{Look, Progress};
 
-/// Where administrators' programs are, on systems that leave these out of a user's `PATH`.
+/// Directories of system programs, which some systems omit from a user's `PATH`.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["/usr/sbin", "/sbin", "/usr/local/sbin"];
 
-/// How many bytes of a log an error shows.
+/// Number of bytes from the end of a log to include in an error.
 const LOG_TAIL_BYTES: usize = 3000;
 
 /// Runs `command` to its end and returns what it wrote to standard output.

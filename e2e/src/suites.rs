@@ -1,8 +1,8 @@
-//! The test suites that others wrote for ZooKeeper's clients, and checks of programs that use ZooKeeper, run
-//! against three servers of Apache's and three of ours: whatever passes there must pass here.
+//! Runs third-party client test suites, and checks of applications that use ZooKeeper, against three Apache servers and
+//! three Quorate servers. Every test that passes with Apache must pass with Quorate.
 //!
-//! The suites run as they are released; how each is brought to start other servers than its own is
-//! described in its module. Programs and settings of ours that this takes are in `e2e/suites`.
+//! The suites run as released. Each module describes how it makes its suite start the server under test. The required
+//! helper programs and settings are in `e2e/suites`.
 
 pub mod checks;
 pub mod clickhouse;
@@ -31,7 +31,7 @@ use place::Place;
 use report::Comparison;
 use result::{TestResults, failed};
 
-/// Whose tests.
+/// A third-party test suite or application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Suite {
     /// kazoo, the Python client.
@@ -66,7 +66,7 @@ impl Suite {
     }
 }
 
-/// What to run.
+/// Command-line options of the third-party test suites.
 #[derive(Debug, clap::Args)]
 pub struct Plan {
     /// Test suites to run.

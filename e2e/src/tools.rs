@@ -1,7 +1,7 @@
-//! Everything that a cluster is made of and that the machine may not have: Debian packages, kubectl
-//! and Helm, and Kubernetes itself.
+//! Installs and locates the external tools that the test cluster needs: Debian packages, kubectl, Helm and Kubernetes
+//! itself.
 //!
-//! Each part looks first whether it is there, so that asking again costs milliseconds.
+//! Each installer first checks whether its tool is present, so repeated calls take milliseconds.
 
 use std::path::PathBuf;
 
@@ -16,18 +16,18 @@ pub mod clients;
 pub mod conda;
 /// Debian packages.
 pub mod debian;
-/// A Go compiler that is new enough.
+/// A sufficiently recent Go compiler.
 pub mod go_compiler;
-/// A KDC.
+/// The MIT Kerberos KDC.
 pub mod kerberos;
 /// Kubernetes, CoreDNS and the pause image.
 pub mod kubernetes;
-/// Jars.
+/// Java dependencies, fetched with Maven.
 pub mod maven;
-/// Debian's daemons, unpacked into the cache.
+/// Debian daemon packages, unpacked into the cache.
 pub mod package_root;
 
-/// Where the tools are. Every path exists.
+/// Paths of the installed tools. Every path exists.
 #[derive(Debug, Clone)]
 pub struct Tools {
     /// Programs unpacked from Debian packages.

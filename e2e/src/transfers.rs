@@ -1,10 +1,9 @@
-//! Leaders come and go, and clients of the servers that stay must not notice: sessions on all
-//! servers write and watch while the leadership is transferred, all servers are restarted in turn, and
-//! leaders are killed.
+//! Tests that leader changes are invisible to clients of the servers that stay up. Sessions on all servers write and
+//! watch during leadership transfers, rolling restarts and leader kills.
 //!
-//! Each writer owns a node and counts: a write that is lost or applied twice shows in the version,
-//! an event that is lost or doubled in what came before the reply. Beside it, the same restarts and
-//! kills with Apache's servers, for the gaps between successful writes.
+//! Each writer owns a znode and counts its writes. A lost or duplicated write shows in the znode's version, and a lost
+//! or duplicated watch event shows in the events that precede a reply. The same restarts and kills also run against
+//! Apache servers, to compare the gaps between successful writes.
 
 mod away;
 mod gaps;
@@ -26,13 +25,13 @@ use crate::progress::Progress;
 use away::{Away, Loss};
 use session::{Ledger, Session};
 
-/// Calm between two changes.
+/// Pause between two leader changes.
 const CALM: Duration = Duration::from_millis(700);
 
-/// Problems that are printed.
+/// Maximum number of problems to print.
 const SHOWN_MAX: usize = 20;
 
-/// What to do.
+/// Command-line options of the leader change test.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
     /// Number of servers.
@@ -64,14 +63,14 @@ pub struct Plan {
     pub alone: bool,
 }
 
-/// What the sessions share.
+/// State shared by all test sessions.
 #[derive(Debug)]
 pub(crate) struct Shared {
     addresses: Vec<SocketAddr>,
     stop: AtomicBool,
 }
 
-/// What is done to a leader.
+/// The cause of a leader change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum What {
     Transfer,
@@ -91,7 +90,7 @@ impl What {
     }
 }
 
-/// A change of leaders.
+/// A leader change that the test triggered.
 #[derive(Debug)]
 pub(crate) struct Change {
     what: What,

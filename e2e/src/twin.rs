@@ -1,12 +1,11 @@
-//! The twin test: the same requests go to a live Apache ZooKeeper and to this project's server,
-//! and every byte of every reply and event is compared.
+//! The twin test, a differential test: it sends the same requests to live Apache ZooKeeper and Quorate servers, and
+//! compares every byte of every reply and event.
 //!
-//! Where two servers cannot be equal (time stamps, session ids, passwords, ports, the order of
-//! unordered lists) both answers are put into words that hold for both (`reply`). Where they differ
-//! on purpose (`docs/differences.md`) the difference itself is asserted.
+//! `reply` normalizes values that cannot be equal: timestamps, session ids, passwords, ports and the order of unordered
+//! lists. For intentional differences (`docs/differences.md`), the test asserts the difference itself.
 //!
-//! `scenarios` reads the scripts of `e2e/twin/`, in the syntax of `text`; `random` makes scripts from a seed,
-//! and `shrink` cuts one that shows a difference down to the steps that matter.
+//! `scenarios` reads the scripts in `e2e/twin/`, using the syntax of `text`. `random` generates scripts from a seed,
+//! and `shrink` minimizes a script that shows a difference.
 
 pub mod heard;
 pub mod job;

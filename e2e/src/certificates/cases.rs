@@ -1,27 +1,27 @@
-//! The cases of the matrix. Each differs from the usual certificate in few respects.
+//! The cases of the certificate matrix. Each differs from the default certificate in only a few properties.
 
 use super::pki::{CA, P256};
 
-/// The name by which the servers of some cases dial each other.
+/// Host name that the servers use for peer connections in cases with `dials_by_name`.
 pub(super) const HOST: &str = "zk1.test.localhost";
 
-/// What the trust store has.
+/// The trust anchor in the trust store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Anchor {
     Root,
     RootAboveIntermediate,
-    /// The intermediate certificate is no CA.
+    /// The root, with an intermediate certificate that is not a CA.
     RootAboveLeaf,
     Intermediate,
     SelfSigned,
-    /// The certificate itself, without its issuer.
+    /// The leaf certificate itself, without its issuer.
     Leaf,
     TwoRootsOfOneName,
-    /// A CA with the name of the issuer and another key.
+    /// A CA with the issuer's name but a different key.
     Namesake,
 }
 
-/// The encoding of the key store, with arguments of `openssl`.
+/// The format of the key store. The strings are `openssl` arguments.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Store {
     Pem,
@@ -31,7 +31,7 @@ pub(super) enum Store {
     Jks,
 }
 
-/// The revocation list of the root.
+/// The state of the root CA's certificate revocation list (CRL).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Revocation {
     Unchecked,
@@ -53,11 +53,12 @@ pub(super) struct Case {
     pub(super) store: Store,
     pub(super) revocation: Revocation,
     pub(super) dials_by_name: bool,
-    /// More lines of `zoo.cfg`.
+    /// Additional `zoo.cfg` lines.
     pub(super) settings: &'static [&'static str],
-    /// The cause that Quorate logs if it refuses the case from a client, and from a server.
+    /// The cause that Quorate must log when it rejects the certificate from a client, and from a peer. `None` if
+    /// accepted.
     pub(super) refused: [Option<&'static str>; 2],
-    /// If Apache's results differ, words of docs/tls.md that say so.
+    /// A phrase that docs/tls.md must contain if Apache's results differ.
     pub(super) documented: Option<&'static str>,
 }
 

@@ -1,4 +1,4 @@
-//! The key store and trust store of a case.
+//! Generates the key store and trust store for a case of the certificate matrix.
 
 use std::ffi::OsString;
 use std::fs;
@@ -17,11 +17,11 @@ pub(super) struct Files {
     pub(super) has_password: bool,
     pub(super) trust_store: PathBuf,
     pub(super) revocations: Option<PathBuf>,
-    /// The server's identity while the case is tried as a client.
+    /// The server's default key store, used while the case is tested as a client certificate.
     pub(super) usual_key_store: PathBuf,
-    /// The identity of the case for `openssl s_client`.
+    /// `openssl s_client` arguments that present the certificate of the case.
     pub(super) client_arguments: Vec<OsString>,
-    /// Names for Java, whose resolver does not know those below `localhost`.
+    /// Hosts file for Java, whose resolver does not resolve subdomains of `localhost`.
     pub(super) hosts: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! Keys, certificates and revocation lists from `openssl`, as people make them.
+//! A test PKI: generates keys, certificates and revocation lists with the `openssl` command, as users do.
 
 use std::fs;
 use std::net::IpAddr;
@@ -9,17 +9,17 @@ use anyhow::Result;
 
 use crate::shell;
 
-/// The arguments of `openssl genpkey` for the usual key.
+/// `openssl genpkey` arguments for the default key type, EC P-256.
 pub(super) const P256: &str = "-algorithm EC -pkeyopt ec_paramgen_curve:P-256";
 
-/// The extensions of a CA.
+/// X.509 extensions of a CA certificate.
 pub(super) const CA: &str = "basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign,cRLSign";
 
 /// A directory with files `NAME.key` and `NAME.crt`.
 #[derive(Debug)]
 pub(crate) struct Pki(PathBuf);
 
-/// What to certify, and how.
+/// Parameters of a certificate to issue.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Order<'a> {
     pub(super) common_name: &'a str,
@@ -29,7 +29,7 @@ pub(super) struct Order<'a> {
     pub(super) extensions: &'a str,
     /// The name of the issuer's files; `None` for a self-signed certificate.
     pub(super) issuer: Option<&'a str>,
-    /// More arguments of `openssl x509`.
+    /// Additional `openssl x509` arguments, such as the signature digest.
     pub(super) signature: &'a str,
 }
 

@@ -1,8 +1,8 @@
-//! An API server on its bad days: between the pods and the real one, it answers some requests with 409, 429
-//! or 500, in part after they were carried out, and cuts some connections.
+//! A fault-injecting proxy between pods and the API server. It fails some requests with 409, 429 or 500, sometimes
+//! after executing them, and drops some connections.
 //!
-//! Pods come to it without knowing: each node sends what is for the API server's Service here. It shows the
-//! real one's certificate. Kubelets and the control plane are spared.
+//! The proxy is transparent: each node redirects traffic for the API server's Service to it, and it presents the API
+//! server's certificate. Kubelets and the control plane are not affected.
 
 use std::fs;
 use std::path::Path;
@@ -28,31 +28,31 @@ use crate::cluster::layout::{Layout, Node, addresses};
 use crate::cluster::network;
 use crate::lab::random::Random;
 
-/// Where it listens.
+/// The port on which the proxy listens.
 const PORT: u16 = 6444;
 
-/// The API server's Service: the first address of the Services' network.
+/// Cluster IP of the API server's Service, which is the first address of the Service network.
 const API_SERVICE: &str = "10.96.0.1";
 
-/// Of a thousand requests, so many have each of the faults. A reconcile asks some twenty times, and has to get
-/// through now and then.
+/// Probability of each fault per request, in thousandths. A reconcile makes about twenty requests and must sometimes
+/// succeed.
 const PER_MILLE: usize = 15;
 
 type Body = Either<Incoming, Full<Bytes>>;
 
-/// What becomes of a request.
+/// The proxy's treatment of one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Passes,
-    /// Answered without being carried out.
+    /// Fails with this status without being executed.
     Refused(StatusCode),
-    /// Carried out, and answered as if it were not.
+    /// The request is executed, but the client receives a 500 error.
     Denied,
-    /// The connection ends without an answer.
+    /// The connection is closed without a response.
     Cut,
 }
 
-/// How often which fate was dealt out.
+/// Counts the forwarded requests and each kind of injected fault.
 #[derive(Debug, Default)]
 pub struct Dealt {
     passed: AtomicU64,
@@ -110,7 +110,7 @@ impl std::fmt::Display for Dealt {
     }
 }
 
-/// The proxy, as long as this is kept.
+/// The fault-injecting API server proxy. It runs until dropped.
 #[derive(Debug)]
 pub struct BadApi {
     layout: Layout,

@@ -1,6 +1,6 @@
-//! A cgroup per node. Kubelets that share one take each other's pods for orphans and kill them.
+//! Creates one cgroup per node. Kubelets that share a cgroup treat each other's pods as orphans and kill them.
 //!
-//! Both layouts of Linux are served: one tree per controller (version 1), one for all (version 2).
+//! Supports both cgroup v1 (one hierarchy per controller) and cgroup v2 (unified hierarchy).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,11 +13,11 @@ use anyhow::{Context, Result, bail};
 
 const MOUNT: &str = "/sys/fs/cgroup";
 
-/// Where a machine of version 1 mounts the unified tree beside the others. It has no controllers
-/// and we make nothing there, but runc does.
+/// Mount point of the unified hierarchy on a hybrid cgroup v1 host. It has no controllers. The harness creates no
+/// cgroups in it, but runc does.
 const MIXED_UNIFIED: &str = "unified";
 
-/// How long the kernel may take to let go of a cgroup whose processes are gone.
+/// Timeout for the kernel to release a cgroup after its processes have exited.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(10);
 
 /// Says whether the machine has the one unified tree.

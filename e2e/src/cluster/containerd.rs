@@ -1,4 +1,4 @@
-//! A container runtime per node. A shared one would show every kubelet the others' containers.
+//! Runs one containerd per node. With a shared runtime, each kubelet would see the containers of the other nodes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,10 @@ use crate::shell;
 use crate::tools::Tools;
 use crate::tools::kubernetes::PAUSE_IMAGE;
 
-/// The bit of CAP_SYS_RESOURCE in the kernel's masks of capabilities.
+/// Bit index of `CAP_SYS_RESOURCE` in the kernel's capability masks.
 const CAP_SYS_RESOURCE: u32 = 24;
 
-/// The magic number that the kernel's overlayfs answers to statfs.
+/// The file system type that `statfs` reports for overlayfs.
 const OVERLAYFS_MAGIC: u64 = 0x794c_7630;
 
 /// Describes the runtime of a node and writes its configuration.

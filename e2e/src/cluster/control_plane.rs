@@ -1,5 +1,5 @@
-//! The processes on the host's side of the bridge: etcd, API server, controllers, scheduler and the
-//! provisioner of volumes.
+//! The control plane processes, which run on the host side of the bridge: etcd, API server, controller manager,
+//! scheduler and volume provisioner.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,20 +18,20 @@ use crate::progress::{Look, Progress};
 use crate::shell;
 use crate::tools::Tools;
 
-/// etcd's ports on the loopback interface: ten times the usual ones, which may be in use.
+/// etcd's client and peer ports on loopback. They are ten times the defaults, which may be in use.
 const ETCD_PORTS: (u16, u16) = (23790, 23800);
 
-/// The API server's program and the name of its process.
+/// Binary and process name of the API server.
 pub(super) const API_SERVER: &str = "kube-apiserver";
 
-/// Until an API server that was started again answers.
+/// Timeout for a restarted API server to respond.
 const RESTART_LIMIT: Duration = Duration::from_secs(60);
 
-/// How large etcd's file system of memory may grow; a cluster under test holds a few megabytes.
+/// Size limit of etcd's tmpfs. A test cluster stores only a few megabytes.
 const ETCD_MEMORY: &str = "512m";
 
-/// How long a node may be silent before it counts as lost. Upstream's 50 s would make every test of
-/// an outage slow; kubelets renew their lease five times within this time.
+/// Grace period after which an unresponsive node is marked NotReady. The upstream default of 50 s would slow down every
+/// outage test. Kubelets renew their lease five times within this period.
 pub(super) const NODE_GRACE_SECONDS: u32 = 20;
 
 /// Where etcd keeps its data.

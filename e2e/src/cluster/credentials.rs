@@ -1,5 +1,5 @@
-//! Who may talk to the API server: static tokens, which need no certificates of their own, the key
-//! that signs service accounts' tokens, and kubeconfig files.
+//! API server credentials: static bearer tokens (which avoid client certificates), the service account signing key, and
+//! kubeconfig files.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -14,7 +14,7 @@ use crate::shell;
 
 const TOKEN_BYTES: usize = 24;
 
-/// The files with which the parts of a cluster know each other.
+/// The credential files with which the cluster components authenticate.
 #[derive(Debug)]
 pub(super) struct Credentials {
     directory: PathBuf,

@@ -1,5 +1,4 @@
-//! The cluster's name server: CoreDNS on the bridge, outside of the cluster that it serves, so that
-//! it needs no image and no Service.
+//! Cluster DNS. CoreDNS runs on the host side of the bridge, outside the cluster, so it needs no image and no Service.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -13,13 +12,13 @@ use crate::cluster::layout::{Layout, addresses};
 use crate::cluster::processes::Daemon;
 use crate::tools::Tools;
 
-/// The domain under which Services and pods have their names.
+/// The DNS domain of Services and pods.
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
 
-/// How long an answer may be reused. Real clusters use 5 to 30; the tests watch pods come and go.
+/// TTL of DNS records. Real clusters use 5 to 30 s; the tests replace pods often, so it is short.
 const TTL_SECONDS: u32 = 5;
 
-/// How long "no such name" may be reused: a pod that was just started asks for its peers early.
+/// TTL of cached NXDOMAIN responses. It is short because a new pod looks up its peers before their records exist.
 const DENIAL_TTL_SECONDS: u32 = 1;
 
 /// Describes the name server and writes its configuration.

@@ -1,7 +1,7 @@
-//! Takes a cluster down and proves that nothing of it is left.
+//! Tears down a cluster and verifies that nothing is left behind.
 //!
-//! It needs the state file for nothing but the right order: what is found running, mounted or made
-//! under the cluster's names goes, whoever started it and however it ended.
+//! The state file only determines the order. Every process, mount and resource with one of the cluster's names is
+//! removed, regardless of who created it or how the last run ended.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -16,21 +16,20 @@ use crate::cluster::state::State;
 use crate::cluster::{cgroups, containerd, kernel, mounts, network};
 use crate::progress::Progress;
 
-/// How many times to look for processes that were started while others were being killed.
+/// Maximum number of scans for processes that were spawned while others were being killed.
 const ROUNDS_MAX: usize = 5;
 
-/// Where containerd's shims listen, and where the CNI library keeps results: fixed paths upstream.
+/// Directory of containerd's shim sockets. This path and the CNI result cache are hard-coded upstream.
 const SHIM_SOCKETS: &str = "/run/containerd/s";
 const CNI_RESULTS: &str = "/var/lib/cni/results";
 
-/// Where kubelets link the logs of containers: a fixed path upstream.
+/// Directory in which kubelets create symlinks to container logs. The path is hard-coded upstream.
 const CONTAINER_LOGS: &str = "/var/log/containers";
 
-/// Where iproute2 keeps named network namespaces; it mounts the directory on itself.
+/// Directory of iproute2's named network namespaces. iproute2 bind-mounts it onto itself.
 const NAMESPACES: &str = "/run/netns";
 
-/// The directories at fixed paths that upstream's programs make: the kubelet's device plugins, the
-/// ones above and containerd's own.
+/// Hard-coded host directories that iproute2, containerd, CNI and the kubelet create.
 const FIXED_DIRECTORIES: [&str; 5] = [
     NAMESPACES,
     "/run/containerd",

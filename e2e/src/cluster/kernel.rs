@@ -1,5 +1,4 @@
-//! Kernel settings of the host that kubelets insist on and change by themselves. They are noted
-//! before and put back after.
+//! Saves and restores the host's sysctl settings that kubelets overwrite at startup.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::cluster::state::Setting;
 
-/// The list is that of the kubelet's `setupKernelTunables`.
+/// The sysctls that the kubelet's `setupKernelTunables` sets.
 const CHANGED_BY_KUBELET: [&str; 6] = [
     "vm/overcommit_memory",
     "vm/panic_on_oom",

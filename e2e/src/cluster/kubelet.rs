@@ -1,4 +1,4 @@
-//! What makes a namespace a node of Kubernetes: its kubelet and its kube-proxy.
+//! Configures the kubelet and kube-proxy that turn a network namespace into a Kubernetes node.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Names, addresses and paths of a cluster: what every other file here agrees on.
+//! The names, addresses and paths of a test cluster, shared by all `cluster` modules.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use anyhow::{Result, bail};
 
 use crate::cache;
 
-/// How many nodes there are, each in a zone of its own.
+/// Number of nodes. Each node is in its own zone.
 pub const NODE_COUNT: u8 = 3;
 
-/// Set to any value, it makes a cluster that has only IPv6.
+/// Environment variable that selects an IPv6-only cluster when set to any value.
 const IPV6: &str = "QUORATE_E2E_IPV6";
 
 /// The API server's port on [`Addresses::host`].
@@ -19,17 +19,17 @@ const API_PORT: u16 = 6443;
 /// The addresses of a cluster in one IP family.
 #[derive(Debug, Clone, Copy)]
 pub struct Addresses {
-    /// The host's address on the bridge, with the API server and the name server.
+    /// The host's address on the bridge, on which the API server and DNS server listen.
     pub host: IpAddr,
     /// The prefix length of the bridge's network.
     pub bridge_prefix: u8,
-    /// The network of all pods.
+    /// The pod CIDR.
     pub pods: &'static str,
-    /// The network of Services.
+    /// The Service CIDR.
     pub services: &'static str,
     /// The destination of a default route.
     pub any: &'static str,
-    /// The program for firewall rules.
+    /// The firewall command: `iptables` or `ip6tables`.
     pub iptables: &'static str,
 }
 
@@ -62,10 +62,11 @@ impl Addresses {
     }
 }
 
-/// The longest path that fits a Unix socket's address, less the longest name that a kubelet adds.
+/// Maximum length of the kubelet's root path: the Unix socket path limit minus the longest suffix that a kubelet
+/// appends.
 const KUBELET_ROOT_MAX_BYTES: usize = 107 - "/pod-resources/1234567890.sock".len();
 
-/// The longest name, so that the names of network interfaces fit the kernel's 15 bytes.
+/// Maximum length of a cluster name, so that derived interface names fit the kernel's limit of 15 bytes.
 const NAME_MAX_BYTES: usize = 10;
 
 /// The places of one cluster.

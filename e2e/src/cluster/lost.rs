@@ -1,5 +1,5 @@
-//! A node that is lost: nothing gets in or out, its containers are dead, and neither its kubelet nor its
-//! runtime does anything until it is back.
+//! Simulates a node outage: disconnects the node's network, kills its containers, and suspends its kubelet and
+//! container runtime until the node is restored.
 
 use anyhow::Result;
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,7 +8,7 @@ use crate::cluster::layout::{Layout, Node};
 use crate::cluster::state::State;
 use crate::cluster::{cgroups, network, processes};
 
-/// A node while it is lost; it comes back at the latest when this is dropped.
+/// A node outage in progress. Dropping it restores the node.
 #[derive(Debug)]
 pub struct Lost {
     node: Node,

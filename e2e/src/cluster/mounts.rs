@@ -1,4 +1,4 @@
-//! File systems that a cluster mounted: of its pods, its volumes and etcd.
+//! Finds and unmounts the file systems that a cluster mounted for pods, volumes and etcd.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,14 +1,15 @@
-//! One network namespace per node, all on one bridge of the host.
+//! The cluster network: one network namespace per node, each connected to a bridge on the host by a veth pair.
 //!
 //! ```text
-//!   host  172.30.0.1 on the bridge: API server, etcd, name server
-//!     |-- cable -- node1  172.30.0.11   pods 10.244.1.0/24
-//!     |-- cable -- node2  172.30.0.12   pods 10.244.2.0/24
-//!     `-- cable -- node3  172.30.0.13   pods 10.244.3.0/24
+//!   host  172.30.0.1 on the bridge: API server, etcd, DNS
+//!     |-- veth -- node1  172.30.0.11   pods 10.244.1.0/24
+//!     |-- veth -- node2  172.30.0.12   pods 10.244.2.0/24
+//!     `-- veth -- node3  172.30.0.13   pods 10.244.3.0/24
 //! ```
 //!
-//! With `QUORATE_E2E_IPV6`, all addresses are IPv6 ones instead. Plain routes join the pod networks. All traffic stays in addresses that exist only here. A
-//! partition is real: the cable of a node goes down, or packets are dropped in its namespace.
+//! With `QUORATE_E2E_IPV6`, all addresses are IPv6 instead. Static routes connect the pod networks, and all traffic
+//! stays within these private addresses. Partitions are real: the node's veth link goes down, or its namespace drops
+//! packets.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What a new cluster holds from the start: two storage classes.
+//! Creates the initial objects of a new cluster: two storage classes.
 
 use std::fs;
 use std::path::Path;

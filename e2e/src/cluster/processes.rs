@@ -1,6 +1,6 @@
-//! Starting detached processes, and finding and killing them later.
+//! Starts detached processes, and finds and kills them later.
 //!
-//! A pid alone does not name a process: the kernel hands it out again. With its start time it does.
+//! The kernel reuses pids, so a process is identified by its pid together with its start time.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -17,20 +17,20 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::cgroups;
 use crate::cluster::layout::Layout;
 
-/// How long killed processes may take to disappear.
+/// Timeout for killed processes to exit.
 const KILL_LIMIT: Duration = Duration::from_secs(10);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Where the daemons find the programs that they call themselves.
+/// The `PATH` of the cluster daemons.
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// A process, beyond reuse of its pid.
+/// Identifies a process by pid and start time, which is safe against pid reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
     /// The process id.
     pub pid: i32,
-    /// When it started, in clock ticks since the machine did.
+    /// Start time in clock ticks since boot.
     pub started: u64,
 }
 
@@ -63,10 +63,10 @@ impl Identity {
     }
 }
 
-/// A process to be started.
+/// The command and environment of a daemon to start.
 #[derive(Debug)]
 pub struct Daemon {
-    /// What to run.
+    /// Path of the executable.
     pub program: PathBuf,
     /// With which arguments.
     pub arguments: Vec<String>,

@@ -1,8 +1,8 @@
-//! The cluster's volume provisioner: a directory of the host for each claim whose class names it.
+//! A dynamic volume provisioner that creates a host directory for each claim of its storage classes.
 //!
-//! The built-in host-path provisioner does not do, because kubelets do not apply `fsGroup` to hostPath volumes, so only
-//! root could write to them. A local volume honours `fsGroup`, as cloud disks do. All nodes share the host's files: a
-//! volume follows its pod to any node, unless its class has `pin: zone`.
+//! The built-in host-path provisioner is unsuitable: kubelets do not apply `fsGroup` to hostPath volumes, so only root
+//! could write to them. A local volume honours `fsGroup`, as cloud disks do. All nodes share the host's file system, so
+//! a volume follows its pod to any node unless its class has `pin: zone`.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -26,7 +26,7 @@ const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// The longest time between two passes. It is also the retry delay after an error.
+/// Maximum interval between two reconcile passes. It is also the retry delay after an error.
 const RESYNC: Duration = Duration::from_secs(2);
 
 /// Provisions volumes below `directory` until the process is killed.

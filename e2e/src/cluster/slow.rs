@@ -1,4 +1,4 @@
-//! A thin line to a pod: what is sent to it waits behind each other.
+//! Limits the inbound bandwidth of a pod with a `tc` token bucket filter.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -7,16 +7,16 @@ use crate::cluster::layout::Node;
 use crate::cluster::network;
 use crate::shell;
 
-/// The bridge of a node's pods, as CNI makes it.
+/// The bridge that CNI creates for the pods of a node.
 const PODS_BRIDGE: &str = "cni0";
 
-/// Bytes that may be sent at once: some packets.
+/// Burst size of the token bucket in bytes: a few packets.
 const BURST: &str = "5000";
 
-/// How long what is sent may wait before it is thrown away.
+/// Maximum time that a packet is queued before it is dropped.
 const QUEUE: &str = "400ms";
 
-/// A pod behind a thin line, until this is dropped.
+/// Limits the inbound bandwidth of a pod until dropped.
 #[derive(Debug)]
 pub struct Slow {
     node: Node,

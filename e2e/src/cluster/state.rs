@@ -1,4 +1,4 @@
-//! What `up` writes down so that `down` can undo it from another process.
+//! The cluster's state file. `up` records its changes in it, so that `down` can undo them from another process.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::layout::Layout;
 use crate::cluster::processes::Identity;
 
-/// A started process.
+/// A process that `up` started.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Started {
-    /// Its name, which is its log's name too.
+    /// Name of the process and of its log file.
     pub name: String,
-    /// Which process it is.
+    /// Pid and start time of the process.
     #[serde(flatten)]
     pub identity: Identity,
 }
@@ -24,7 +24,7 @@ pub struct Started {
 pub struct Setting {
     /// The file below `/proc/sys`.
     pub path: PathBuf,
-    /// What it held before.
+    /// The original value, which `down` restores.
     pub before: String,
 }
 
@@ -32,14 +32,13 @@ pub struct Setting {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct State {
-    /// Its version of Kubernetes; `None`: the usual one.
+    /// The cluster's Kubernetes version, or `None` for the default.
     pub kubernetes: Option<String>,
-    /// Every process, in the order of starting.
+    /// All started processes, in start order.
     pub processes: Vec<Started>,
-    /// Settings to be put back.
+    /// Kernel settings to restore at teardown.
     pub settings: Vec<Setting>,
-    /// Directories of the machine that upstream's programs will make, at fixed paths, and that were
-    /// not there before.
+    /// Hard-coded host directories that the Kubernetes components create and that did not exist before the cluster.
     pub new_directories: Vec<PathBuf>,
 }
 

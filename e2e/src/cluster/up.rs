@@ -1,4 +1,4 @@
-//! Brings a cluster up, in the order in which its parts need each other.
+//! Starts the components of a cluster in dependency order.
 
 use std::fs;
 use std::path::Path;
@@ -20,7 +20,7 @@ use crate::shell;
 use crate::tools::Tools;
 use crate::tools::kubernetes::Release;
 
-/// Each wait's limit. Three minutes are ten times what an idle machine of two cores needs.
+/// Timeout of each startup step: ten times what an idle two-core machine needs.
 const WAIT_LIMIT: Duration = Duration::from_secs(180);
 
 /// Starts every part and waits until all nodes are Ready.
@@ -112,7 +112,7 @@ pub(super) fn is_healthy(layout: &Layout, tools: &Tools) -> bool {
             .is_ok_and(|ready| ready == layout.nodes().len())
 }
 
-/// A cluster on its way up.
+/// State of a cluster startup in progress.
 struct Starting<'a> {
     layout: &'a Layout,
     progress: &'a Progress,

@@ -1,7 +1,6 @@
-//! A file system in memory (FUSE) on which chosen calls on chosen files fail: a disk that is broken in
-//! one place. Needs the rights of root.
+//! An in-memory FUSE file system that injects errors into selected calls on selected files. Requires root.
 //!
-//! What was written to a file whose fsync failed is gone, as a kernel may drop it.
+//! When an fsync fails, the file's unsynced data is discarded, as a kernel may do.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -17,40 +16,40 @@ use fuser::{
     ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 
-/// The kernel asks every time.
+/// Cache TTL of zero, so that the kernel does not cache entries or attributes.
 const NO_TIME: Duration = Duration::ZERO;
 
-/// Most bytes of a file.
+/// Maximum file size in bytes.
 const FILE_LEN_MAX: usize = 64 << 20;
 
-/// A kind of call.
+/// A class of file system call that can be made to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
     Read,
-    /// Everything that changes a file or its name.
+    /// Any call that modifies or renames a file.
     Write,
     Sync,
 }
 
-/// How calls fail.
+/// The error that a failing call returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Failure {
     Eio,
     Enospc,
 }
 
-/// Which calls fail on which files, and how.
+/// A fault injection rule: which calls fail, on which files, and with which error.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Fault {
     pub(super) call: Call,
-    /// What their names contain.
+    /// The fault applies to files whose name contains this string.
     pub(super) name: &'static str,
     pub(super) failure: Failure,
-    /// Bytes at the beginning of the file that can still be written.
+    /// The fault applies only to calls at or after this byte offset in the file.
     pub(super) spared: u64,
 }
 
-/// The disk; dropping it unmounts it.
+/// A mounted fault-injecting file system. Dropping it unmounts it.
 pub(crate) struct BadDisk {
     state: Arc<Mutex<State>>,
     _session: BackgroundSession,
@@ -279,7 +278,7 @@ impl State {
     }
 }
 
-/// What the kernel talks to.
+/// The FUSE `Filesystem` implementation over the shared state.
 struct Served(Arc<Mutex<State>>);
 
 impl Filesystem for Served {

@@ -1,4 +1,4 @@
-//! Files of a server's directory, and ways to damage one.
+//! Classifies the files in a server's directory, and corrupts them in various ways.
 
 use std::fmt;
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 
 use crate::lab::random::Random;
 
-/// What a file is for.
+/// The role of a file in a server's directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     NewestSnapshot,
@@ -17,7 +17,7 @@ pub(super) enum Role {
     OlderLog,
     AcceptedEpoch,
     CurrentEpoch,
-    /// Apache's servers leave it while they change the epoch.
+    /// A marker file that Apache servers create during an epoch change.
     UpdatingEpoch,
     MyId,
     Identity,

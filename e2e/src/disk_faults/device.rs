@@ -1,8 +1,8 @@
-//! A block device that can fail, with ext4 on it: what the kernel makes of a write that fails is its own doing
-//! then, and not a model of it. Needs the rights of root.
+//! An ext4 file system on a block device that can fail writes, to test the kernel's real error handling instead of a
+//! model. Requires root.
 //!
-//! The device is a loop device over a file of a [`BadDisk`]. Only the blocks of files fail: the journal and
-//! all else that ext4 keeps for itself stands before them.
+//! The device is a loop device backed by a file on a [`BadDisk`]. Only data blocks fail: the journal and all other ext4
+//! metadata are placed before them.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -15,19 +15,19 @@ use tempfile::TempDir;
 
 use super::bad_disk::{BadDisk, Call, Failure, Fault};
 
-/// The file that the device is.
+/// Name of the loop device's backing file.
 const IMAGE: &str = "image";
 
-/// Bytes of the device.
+/// Size of the device in bytes.
 const DEVICE_LEN: u64 = 32 << 20;
 
 const BLOCK_LEN: u64 = 4096;
 
-/// The device and its file system, both gone when dropped.
+/// A loop device with a mounted ext4 file system. Dropping it removes both.
 pub(super) struct Device {
     mounted_at: PathBuf,
     image: PathBuf,
-    /// Where the blocks of files begin.
+    /// Byte offset of the first data block.
     files_from: u64,
     disk: BadDisk,
     _place: TempDir,

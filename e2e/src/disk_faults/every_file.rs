@@ -1,5 +1,5 @@
-//! Every file of a stopped server is damaged in every way, each time on a good directory: the server
-//! must come back with everything that was acknowledged, or stop and name the file and what to do.
+//! Corrupts each file of a stopped server in many ways, starting from an intact directory each time. The server must
+//! either recover with all acknowledged writes, or exit with a message that names the file and the remedy.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,10 +15,10 @@ use crate::lab::random::Random;
 use crate::peers::{four_letter, wait_for};
 use crate::progress::Progress;
 
-/// How long a server may take to come back or to stop.
+/// Timeout for the server to recover or exit.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// What a message that names a remedy says; no failed call is reported in these words.
+/// Phrases that identify a remedy in an error message. None of them occurs in a plain system call error.
 const REMEDIES: [&str; 12] = [
     "copy ",
     "free some disk space",
@@ -39,14 +39,14 @@ pub(super) fn names_remedy(said: &str) -> bool {
     REMEDIES.iter().any(|remedy| said.contains(remedy))
 }
 
-/// How often each came out for a kind of file.
+/// Counts of each test outcome for one kind of file.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Outcomes {
-    /// It came back without a word: what was lost it had never promised, or was of no use.
+    /// The server recovered without reporting damage, because the lost data was unacknowledged or unused.
     pub(super) unnoticed: u32,
-    /// It said what is damaged, and came back.
+    /// The server reported the damage and recovered.
     pub(super) healed: u32,
-    /// It stopped, naming the file and a remedy.
+    /// The server exited, naming the file and a remedy.
     pub(super) refused: u32,
 }
 

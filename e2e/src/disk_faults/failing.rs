@@ -1,5 +1,6 @@
-//! Calls that fail, on one file of one server at a time: the server stops, or goes on where it may, and
-//! says which file and what to do; the others serve on; on the mended disk it comes back with all.
+//! Injects I/O errors into one file of one server at a time. The server must name the file and the remedy, and exit
+//! unless it can safely continue. The other servers must keep serving. After the disk is repaired, the server must
+//! recover all data.
 
 use std::fs;
 use std::time::Duration;
@@ -15,31 +16,31 @@ use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings, wait_for};
 use crate::progress::Progress;
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 3;
 
-/// How long a server may take to notice.
+/// Timeout for the server to detect the I/O error.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Writes that the others must take meanwhile.
+/// Number of writes that the healthy servers must commit during the fault.
 const MEANWHILE: u64 = 50;
 
-/// What makes the server use the file.
+/// The event that makes the server access the faulty file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Occasion {
     /// Clients write.
     Load,
-    /// Another epoch begins.
+    /// An election starts a new epoch.
     Election,
     /// The server starts.
     Start,
-    /// The server starts, and the file is not there yet.
+    /// The server starts for the first time and has to create the file.
     FirstStart,
-    /// The members change.
+    /// The membership changes.
     Reconfiguration,
 }
 
-/// Every file with every call, when it is used.
+/// Test cases: a file name fragment, the event that accesses the file, and the calls that fail.
 const CASES: [(&str, Occasion, &[Call]); 9] = [
     ("log.", Occasion::Load, &[Call::Write, Call::Sync]),
     ("snapshot.", Occasion::Load, &[Call::Write, Call::Sync]),
@@ -64,7 +65,7 @@ const CASES: [(&str, Occasion, &[Call]); 9] = [
     ("myid", Occasion::Start, &[Call::Read]),
 ];
 
-/// More reads at a start, for the long form.
+/// Additional files whose reads fail at startup. The short run skips them.
 const MORE_READS: [&str; 4] = ["snapshot.", "currentEpoch", "identity", ".dynamic."];
 
 /// Runs all cases, or those of a short form; returns how many there were.

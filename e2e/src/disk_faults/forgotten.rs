@@ -1,5 +1,5 @@
-//! After an fsync that failed, the system shows a file as it was to be, and the disk never gets it. Whatever
-//! a server says after its next start has to be there when the machine restarts.
+//! Tests recovery from a failed fsync on a real file system. The page cache then holds data that never reaches the
+//! disk. Everything that the restarted server serves must still survive a simulated reboot.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Server, Settings};
 use crate::progress::Progress;
 
-/// How long an answer may take.
+/// Timeout for a reply, and for the server to exit.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Bytes of a node: the log gets new blocks with each.
+/// Data size of each znode, large enough that every write allocates new log blocks.
 const NODE_LEN: usize = 10_000;
 
-/// Nodes before the disk fails, and behind the last mark in the log.
+/// Number of znodes created before the disk fails.
 const NODES: usize = 5;
 
 /// Lets the disk of a server that stands alone fail, and the machine restart after that.

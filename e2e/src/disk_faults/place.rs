@@ -1,4 +1,5 @@
-//! Three servers with everything on disk that a server can have, and one directory to restore.
+//! Fixture for the corruption tests: three servers that have every kind of file on disk, and a copy from which the
+//! victim's directory is restored.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,26 +16,26 @@ use crate::peers::client::flags::PERSISTENT;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Settings};
 
-/// The server whose files are damaged.
+/// Id of the server whose files are corrupted.
 pub(super) const VICTIM: u8 = 3;
 
-/// Time-out of sessions.
+/// Session timeout of the test clients.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Writes of each part of its history.
+/// Number of writes in each phase that builds the on-disk history.
 const WRITES: u64 = 300;
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 3;
 
-/// The servers, the victim stopped.
+/// A three-server ensemble in which the victim server is stopped.
 pub(super) struct Place {
     pub(super) ensemble: Ensemble,
-    /// What was acknowledged before the victim stopped.
+    /// Writes acknowledged before the victim stopped.
     acknowledged: Acknowledged,
-    /// Nodes that were written since.
+    /// Number of znodes written after the victim stopped.
     late: u32,
-    /// A copy of the victim's directory.
+    /// An intact copy of the victim's directory.
     good: TempDir,
 }
 

@@ -1,5 +1,5 @@
-//! A damaged server must not help to elect: of three servers one has missed writes, one lost its files,
-//! and only the third has all that was acknowledged. Without it the two others must not serve.
+//! Tests that a server with corrupt files does not vote. Of three servers, one missed writes, one has corrupt files,
+//! and only the third has every acknowledged write. The first two must not form a quorum without the third.
 
 use std::fs;
 use std::path::Path;
@@ -16,31 +16,31 @@ use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 use crate::progress::Progress;
 
-/// The server that misses writes.
+/// Id of the server that misses writes.
 const BEHIND: u8 = 2;
 
-/// The server that has everything.
+/// Id of the server that has every acknowledged write.
 const WHOLE: u8 = 1;
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 2;
 
-/// Writes that one server misses.
+/// Number of writes that the lagging server misses.
 const MISSED: u64 = 150;
 
-/// A log of so many bytes has several records.
+/// Minimum log size in bytes, to ensure that the log has several records.
 const LOG_LEN_MIN: usize = 1500;
 
-/// How often the servers are killed until the victim's newest log is fit for damage.
+/// Maximum attempts to kill the servers at a moment when the victim needs its newest log for recovery.
 const KILLS_MAX: usize = 20;
 
-/// Several times what an election takes.
+/// Time for which the two servers must not serve: several times the duration of an election.
 const WATCHED: Duration = Duration::from_secs(4);
 
-/// What happens to a file.
+/// The corruption applied to a file.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// A bit flips after so many tenths of its content.
+    /// Flips a bit at this position, given in tenths of the content length.
     FlipAtTenths(usize),
     /// A bit flips in the last record of a log, where a crash may also tear a write.
     FlipInLastRecord,

@@ -1,18 +1,18 @@
-//! The blocks of commands in the pages, and what is done with each.
+//! Parses the command blocks in the documentation, and the annotations that say how each is tested.
 //!
-//! A block in `sh` is run or parsed by the tests, or says why it is not. A comment right before it tells
-//! which, and one at the top of a page tells it for all blocks of that page:
+//! Every `sh` block must be run, be parsed, or state why it is not tested. An HTML comment directly before the block
+//! selects the treatment. A comment at the top of a page applies to all blocks of that page:
 //!
-//! - `<!-- commands: here -->`: it is run in a checkout.
-//! - `<!-- commands: cluster -->`: it is run on a cluster with an operator, in a namespace with the ensemble `orders`;
-//!   `cluster long` where that takes longer than some seconds or changes the ensemble.
-//! - `until "TEXT"` behind these: its last command does not end by itself, and is stopped when it has printed this.
-//! - `<!-- commands: parsed -->`: its commands are those of this checkout, which have jobs of their own; they are
-//!   held against the recipes, subcommands and options that there are.
-//! - `<!-- commands: not run: WHY -->`.
+//! - `<!-- commands: here -->`: run in a checkout.
+//! - `<!-- commands: cluster -->`: run on a cluster with the operator, in a namespace with the ensemble `orders`. Use
+//!   `cluster long` if the block takes more than a few seconds or changes the ensemble.
+//! - `until "TEXT"` after either form: the last command does not exit, and is stopped once it has printed TEXT.
+//! - `<!-- commands: parsed -->`: the commands belong to this repository and have their own CI jobs. They are only
+//!   validated against the existing recipes, subcommands and options.
+//! - `<!-- commands: not run: WHY -->`: not tested, for the given reason.
 //!
-//! Blocks in `console` show what they print. They are run by the tests of the server, from which the pages directly
-//! in `docs/` get one each.
+//! `console` blocks include their output. The server's tests run them, with one server for each page directly in
+//! `docs/`.
 
 use std::path::{Path, PathBuf};
 
@@ -21,49 +21,49 @@ use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag, TagEnd};
 
 use super::{DOCS, root};
 
-/// The pages of which all commands are run on a cluster: each begins with one.
+/// Directory of the runbooks, whose commands all run on a cluster.
 const RUNBOOKS: &str = "docs/runbooks";
 
-/// Languages of blocks that people would type, with which a block would not be seen here.
+/// Shell language tags that are rejected, because a block with one of them would escape testing.
 const OTHER_SHELLS: [&str; 4] = ["bash", "shell", "zsh", "shell-session"];
 
-/// A block of commands.
+/// A block of shell commands in a documentation page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// The page, from the root of the checkout.
+    /// Path of the page, relative to the repository root.
     pub page: PathBuf,
-    /// The line of its first command, from 1.
+    /// Line number of the first command, starting at 1.
     pub line: usize,
     /// The commands.
     pub text: String,
-    /// What is done with it.
+    /// The way in which the block is tested.
     pub treatment: Treatment,
 }
 
-/// What is done with a block.
+/// The way in which a command block is tested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Treatment {
-    /// It is run.
+    /// The block is executed.
     Run {
-        /// Host and port.
+        /// The environment in which the block runs.
         place: Place,
-        /// What it prints before it is stopped.
+        /// The block is stopped once it prints this text.
         until: Option<String>,
     },
-    /// Its commands are held against what there is.
+    /// The commands are only validated against the existing recipes, subcommands and options.
     Parsed,
-    /// It is not run, for this reason.
+    /// The block is not tested, for the given reason.
     NotRun(String),
 }
 
-/// Where a block is run.
+/// The environment in which a command block runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// In a checkout, with nothing running.
+    /// A checkout with no server or cluster running.
     Here,
     /// On a cluster with the ensemble `orders`.
     Cluster,
-    /// There, where it may take long and change the ensemble.
+    /// A cluster with the ensemble `orders`, for blocks that are slow or change the ensemble.
     ClusterLong,
 }
 

@@ -1,5 +1,5 @@
-//! Where blocks are run: a directory of their own with what people find in a checkout, and the programs that they
-//! have on their PATH.
+//! Runs documentation command blocks in a temporary directory that resembles a checkout, with the required programs on
+//! the `PATH`.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -16,16 +16,16 @@ use super::blocks::{Block, Place, Treatment};
 use super::root;
 use crate::peers::wait_for;
 
-/// Directories of the checkout that commands name.
+/// Repository directories that the documented commands refer to.
 const OF_CHECKOUT: [&str; 3] = ["charts", "deploy", "examples"];
 
-/// The longest that a block may take.
+/// Timeout of a command block.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The longest for one that may take long.
+/// Timeout of a block marked `cluster long`.
 const LONG_LIMIT: Duration = Duration::from_secs(600);
 
-/// Where blocks are run, one after the other.
+/// Runs command blocks sequentially in one temporary directory.
 #[derive(Debug)]
 pub struct Workplace {
     directory: tempfile::TempDir,
@@ -123,7 +123,7 @@ impl Workplace {
     }
 }
 
-/// A block with all that it started.
+/// The process group of a running command block.
 struct Group(Child);
 
 impl Drop for Group {

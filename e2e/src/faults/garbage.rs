@@ -1,5 +1,5 @@
-//! Garbage at the client, quorum and election ports of a running ensemble: it must serve on, and
-//! not grow.
+//! Sends malformed frames to the client, quorum and election ports of a running ensemble. The servers must keep
+//! serving, with bounded memory growth.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
@@ -19,49 +19,49 @@ use crate::peers::process::Memory;
 use crate::peers::{Client, Ensemble, Kind, Settings};
 use crate::progress::Progress;
 
-/// How long one connection or one write may take.
+/// Timeout for one connect or write.
 const IO_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long everything may take.
+/// Timeout for the whole test.
 const TOTAL_LIMIT: Duration = Duration::from_secs(180);
 
-/// How long to wait for a server to close, after our end is closed.
+/// Time to wait for the server to close a connection after the test has closed its side.
 const CLOSE_LIMIT: Duration = Duration::from_millis(200);
 
-/// Most real frames before the bad one: a server closes at what it cannot read, so there is one
-/// bad frame on each connection.
+/// Maximum number of valid frames before the malformed one. A server closes the connection at the first malformed
+/// frame, so each connection has only one.
 const REAL_FRAMES_MAX: usize = 4;
 
-/// How much a server may grow at most, above what it had when it began to serve.
+/// Maximum memory growth of a server since it began serving, in bytes.
 const GROWTH_MAX: u64 = 256 << 20;
 
-/// Most bytes of an answer that are read.
+/// Maximum number of response bytes to read.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
-/// A number that no member has: real frames must stay without consequence.
+/// A server id that is not a member, so that valid frames from it have no effect.
 const STRANGER: Sid = Sid(77);
 
-/// What to send to whom.
+/// Parameters of the malformed-frame test.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
-    /// Which program.
+    /// The server implementation under test.
     pub kind: Kind,
-    /// How many frames in all.
+    /// Total number of frames to send.
     pub frames: usize,
-    /// Decides the frames.
+    /// Random seed for the frames.
     pub seed: u64,
 }
 
-/// What came out.
+/// Results of the malformed-frame test.
 #[derive(Debug)]
 pub struct Summary {
-    /// Frames that went out at client, quorum and election ports.
+    /// Number of frames sent to the client, quorum and election ports.
     pub frames: [usize; 3],
-    /// Resident bytes of each server before, and the most that it ever had.
+    /// Initial and peak resident memory of each server, in bytes.
     pub memory: Vec<(u64, u64)>,
 }
 
-/// Which protocol is abused.
+/// The port, and so the protocol, that receives the malformed frames.
 #[derive(Debug, Clone, Copy)]
 enum Port {
     Client,

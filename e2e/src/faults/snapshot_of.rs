@@ -1,4 +1,4 @@
-//! What is in a directory, to see whether a server that refused to start changed anything.
+//! Hashes the files in a directory tree, to verify that a server that refused to start changed nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use sha2::{Digest, Sha256};
 
-/// Each file below a directory with the digest of its content; directories have none.
+/// Maps each relative path to the SHA-256 of its content, or to `None` for a directory.
 pub type Content = BTreeMap<String, Option<Vec<u8>>>;
 
 /// Reads a directory tree.

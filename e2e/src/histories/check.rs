@@ -1,4 +1,5 @@
-//! The checker: porcupine, in a small program in Go, built once per state of its sources.
+//! Builds and runs the linearizability checker, a small Go program around Porcupine. The binary is cached until its
+//! sources change.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,11 +18,11 @@ const SOURCES: [(&str, &str); 3] = [
     ("main.go", include_str!("../../histories/main.go")),
 ];
 
-/// What the checker says about one history.
+/// The checker's result for one history.
 #[derive(Debug, Deserialize)]
 pub(super) struct CheckResult {
     pub(super) operations: usize,
-    /// Those whose outcome is unknown.
+    /// Number of operations whose outcome is unknown.
     pub(super) open: usize,
     pub(super) keys: usize,
     outcome: String,
@@ -29,7 +30,7 @@ pub(super) struct CheckResult {
     bad: Vec<String>,
 }
 
-/// The program that checks.
+/// Path of the linearizability checker binary.
 #[derive(Debug)]
 pub(super) struct Checker(PathBuf);
 

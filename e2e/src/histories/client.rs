@@ -1,7 +1,8 @@
-//! One client: reads after sync, creates, sets and deletes, and records the replies.
+//! A client of the linearizability test. It reads after a sync, creates, sets and deletes znodes, and records each
+//! result.
 //!
-//! A write whose answer does not come may be done or not, now or later; a read without an answer says
-//! nothing and is left out.
+//! A write without a response has an unknown outcome: it may take effect at any later time, or never. A read without a
+//! response is not recorded.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,38 +21,39 @@ use crate::lab::random::Random;
 use crate::peers::client::{NO_NODE, flags::PERSISTENT};
 use crate::peers::{Client, Failure};
 
-/// Nodes at one time.
+/// Number of znodes in use at a time.
 const KEYS: usize = 6;
 
-/// After so long other nodes are used, so that what is open about a node stays little.
+/// Interval after which clients switch to new znodes, which limits the operations of unknown outcome per znode.
 const GENERATION: Duration = Duration::from_secs(5);
 
-/// Longest pause between two operations, ms.
+/// Maximum pause between two operations, in milliseconds.
 const PAUSE_MAX: usize = 12;
 
-/// Pause of a client that found no server.
+/// Retry delay after a client failed to connect to any server.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
 
-/// Answers by which a server that is on its way down or out refuses everything.
+/// Transient errors of a server that is shutting down or leaving the quorum: ConnectionLoss, SessionExpired and
+/// SessionMoved.
 const TRANSIENT: [i32; 3] = [-4, -112, -118];
 
-/// What the clients of one round share.
+/// State shared by all clients of one round.
 #[derive(Debug)]
 pub(super) struct Shared {
-    /// Where the servers are, in the order of their ids.
+    /// Client addresses of the servers, ordered by server id.
     pub(super) addresses: Vec<SocketAddr>,
-    /// Part of the names of the round's nodes.
+    /// The round number, which is part of the znode names.
     pub(super) round: usize,
-    /// Session time-out, and the longest wait for an answer.
+    /// Session timeout, also used as the reply timeout.
     pub(super) limit: Duration,
-    /// When all times begin.
+    /// The origin of all recorded timestamps.
     pub(super) began: Instant,
     /// Tells the clients to stop.
     pub(super) stop: AtomicBool,
-    /// Answers that came.
+    /// Number of responses received.
     pub(super) answers: AtomicU64,
     next_client: AtomicUsize,
 }

@@ -1,10 +1,10 @@
-//! Small histories with what a checker must think of them: each begins with the creation of a node.
+//! Small valid and invalid histories, used to self-test the linearizability checker. Each starts by creating a znode.
 
 use super::record::Operation;
 
 type Example = (&'static str, Vec<Operation>);
 
-/// Times of the second, third and fourth operation.
+/// Request and response timestamps of the second, third and fourth operations.
 const SECOND: (u64, Option<u64>) = (2, Some(3));
 const THIRD: (u64, Option<u64>) = (4, Some(5));
 const FOURTH: (u64, Option<u64>) = (6, Some(7));

@@ -1,5 +1,5 @@
-//! What is done to the servers while clients work: kills, pauses, partitions, slow and one-way links,
-//! restarts in order, and leadership transfers.
+//! Injects faults while the clients run: kills, pauses, partitions, slow and one-way links, graceful restarts and
+//! leadership transfers.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,21 +16,21 @@ use crate::lab::random::Random;
 use crate::linux;
 use crate::peers::{Kind, admin};
 
-/// Shortest time between two faults.
+/// Minimum time between two faults.
 const CALM: Duration = Duration::from_millis(300);
 
-/// Longest time that is added to it.
+/// Maximum random delay added to the minimum time between faults, in milliseconds.
 const CALM_MORE_MS: usize = 1500;
 
-/// How much of each fault there was.
+/// Number of injected faults of each kind.
 pub(super) type Counts = BTreeMap<&'static str, u32>;
 
-/// Does harm to one ensemble.
+/// Injects random faults into one ensemble.
 pub(super) struct Nemesis<'a> {
     pub(super) lab: &'a mut Lab,
     pub(super) links: &'a mut Links,
     pub(super) counts: &'a mut Counts,
-    /// What was done when, for whoever looks at a history.
+    /// Timestamped log of the injected faults, for debugging a failed history.
     pub(super) scenario: Vec<String>,
     pub(super) began: Instant,
 }

@@ -1,4 +1,4 @@
-//! What is known about each operation of a client, as lines of JSON for the checker.
+//! Records client operations as JSON lines for the linearizability checker.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -10,32 +10,32 @@ use serde::Serialize;
 /// One operation on one node; the checker in `e2e/histories` reads it.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Operation {
-    /// Which client; another one after a lost connection, since its last request may still be done.
+    /// Client id. A client takes a new id after a lost connection, because its last request may still take effect.
     pub(super) client: usize,
     /// Path of the node.
     pub(super) key: String,
     /// `read`, `create`, `set`, `delete`.
     pub(super) op: &'static str,
-    /// What it writes; no two operations write the same.
+    /// The data written, unique to this operation.
     pub(super) value: String,
-    /// The version that must be there, -1 for any.
+    /// The expected version, or -1 for any.
     pub(super) expected: i32,
-    /// Nanoseconds since the beginning when it was sent.
+    /// Time of the request, in nanoseconds since the round began.
     pub(super) call: u64,
-    /// And when its answer was there; `None` while nobody knows whether it is done.
+    /// Time of the response, or `None` if the outcome is unknown.
     #[serde(rename = "return")]
     pub(super) end: Option<u64>,
     /// `ok`, `exists`, `none`, `version`.
     pub(super) result: &'static str,
-    /// The data that a read saw.
+    /// The data that a read returned.
     pub(super) seen: String,
-    /// The version that it saw or made.
+    /// The znode version that the operation read or produced.
     pub(super) version: i32,
-    /// The transaction that wrote the node last; 0 where the answer does not tell.
+    /// The zxid that last modified the znode, or 0 if the response does not include it.
     pub(super) zxid: i64,
-    /// The last transaction that the server knew when it answered.
+    /// The server's last zxid at the time of the response.
     pub(super) last: i64,
-    /// The id of the server that got it.
+    /// Id of the server that received the request.
     pub(super) server: u8,
 }
 

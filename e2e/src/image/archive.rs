@@ -1,8 +1,8 @@
-//! Writes a docker-archive: `manifest.json`, the image config and the layers, in a tar.
+//! Writes a docker-archive: a tar file with `manifest.json`, the image config and the layers.
 //!
-//! Layout: the "Combined Image JSON + Filesystem Changeset Format" of Docker's image specification
-//! v1.2, which `ctr images import`, `docker load` and `kind load image-archive` all read. The same
-//! input gives the same bytes: no clock, no owner, no order of a directory listing goes in.
+//! The layout is the "Combined Image JSON + Filesystem Changeset Format" of Docker's image specification v1.2, which
+//! `ctr images import`, `docker load` and `kind load image-archive` all read. The output is reproducible: it does not
+//! depend on timestamps, file owners or directory order.
 
 use std::fs;
 use std::io::Write;
@@ -12,20 +12,19 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// The user that images run as: no name, no home, no rights. The number is the one that the
-/// "distroless" images made customary.
+/// The unprivileged uid and gid that images run as. The number is the convention of distroless images.
 pub const USER: &str = "65532:65532";
 
 /// An image to be written.
 #[derive(Debug, Clone)]
 pub struct Image {
-    /// The static binary; it lands in the root directory under its own file name.
+    /// The static binary. It is copied to the image's root directory under the same file name.
     pub binary: PathBuf,
     /// Name and tag, as pods refer to it.
     pub reference: String,
-    /// The command; empty means the binary alone.
+    /// The entrypoint. If empty, the binary runs without arguments.
     pub entrypoint: Vec<String>,
-    /// A bill of materials, which lands in the root directory under its own file name.
+    /// A software bill of materials. It is copied to the image's root directory under the same file name.
     pub sbom: Option<PathBuf>,
 }
 

@@ -1,4 +1,4 @@
-//! Brings an image archive to every node, so that pods can start it without a registry.
+//! Imports an image archive on every node, so that pods can use the image without a registry.
 
 use std::env;
 use std::path::Path;

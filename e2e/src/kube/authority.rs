@@ -1,4 +1,4 @@
-//! An authority of the tests, which signs certificates of servers as others would.
+//! A test certificate authority that signs server certificates, standing in for an external CA.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use rcgen::{
 use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 
-/// Its certificate and its key.
+/// A test CA with its certificate and private key.
 pub(super) struct Authority {
-    /// The certificate, PEM.
+    /// The CA certificate in PEM format.
     pub(super) pem: String,
     issuer: Issuer<'static, KeyPair>,
 }

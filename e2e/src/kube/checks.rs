@@ -1,5 +1,5 @@
-//! The end-to-end checks, in the order in which a person would try things. Each prints its figures;
-//! the last line counts them.
+//! Runs the end-to-end checks on Kubernetes. Each check prints its measurements, and the last line summarizes the
+//! results.
 
 mod alerts;
 mod api_errors;
@@ -76,14 +76,14 @@ const ENSEMBLE: &str = "e2e";
 const ADMIN_PORT: u16 = 8080;
 const READY_LIMIT: Duration = Duration::from_secs(180);
 
-/// A running ensemble under test.
+/// The context of a check: the ensemble under test, the cluster layout and the progress reporter.
 struct Bench<'a> {
     progress: &'a Progress,
     layout: &'a Layout,
     zke: Zke<'a>,
 }
 
-/// So many of [`CHECKS`] run side by side, on an ensemble each.
+/// Number of [`CHECKS`] that run concurrently, each on its own ensemble.
 const ENSEMBLES: usize = 3;
 
 /// Prepares a cluster and runs the chosen checks on it; a cluster that was not there before is taken down.

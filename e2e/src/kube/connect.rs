@@ -1,4 +1,4 @@
-//! Getting to the addresses of Services and pods.
+//! Resolves and connects to the addresses of Services and pods.
 
 use std::env;
 use std::net::{IpAddr, SocketAddr};
@@ -12,13 +12,13 @@ use super::Kubectl;
 use crate::cluster::{self, Layout, network};
 use crate::peers::{Client, wait_for};
 
-/// Set in the process that runs inside a node's network namespace.
+/// Environment variable that marks the process re-executed inside a node's network namespace.
 const INSIDE: &str = "QUORATE_E2E_INSIDE";
 
-/// Until the rules of each node lead to the pods of a Service.
+/// Timeout for kube-proxy on each node to route a Service to its pods.
 const SERVICE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Time-out of a session, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 const SESSION: Duration = Duration::from_secs(10);
 
 /// Whether Service and pod addresses can be dialed from here.

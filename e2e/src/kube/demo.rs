@@ -1,4 +1,4 @@
-//! The demo: a cluster, the operator, an ensemble, a write and a read, and the commands to try next.
+//! The demo: starts a cluster, the operator and an ensemble, writes and reads a znode, and prints commands to try next.
 
 use std::process::Command;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use crate::progress::Progress;
 use crate::shell;
 
 const NAMESPACE: &str = "quorate-demo";
-/// The name in examples/ensemble.yaml.
+/// The ensemble name in examples/ensemble.yaml.
 const ENSEMBLE: &str = "demo";
-/// How long the ensemble may take once the images are on the nodes.
+/// Timeout for the ensemble to become ready once the images are on the nodes.
 const LIMIT: Duration = Duration::from_secs(180);
 
 /// Starts the demo on the cluster of `KUBECONFIG`, or with kind where Docker runs, or else on a cluster of the harness.

@@ -1,5 +1,5 @@
-//! This checkout's two images, under tags that name their content: a new build is never mistaken for
-//! an old one that a node still has.
+//! Builds the server and operator images from this checkout. Tags are content hashes, so a node never confuses a new
+//! build with a cached one.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::cluster::Layout;
 use crate::image::{self, Image};
 use crate::progress::Progress;
 
-/// References of the images.
+/// Image references of the server and the operator.
 #[derive(Debug)]
 pub(super) struct Images {
     pub(super) server: String,

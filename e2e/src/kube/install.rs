@@ -1,4 +1,4 @@
-//! The operator by Helm, as the README tells people to install it.
+//! Installs the operator with Helm, as the README describes.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,13 +13,13 @@ use crate::progress::{Look, Progress};
 use crate::shell;
 use crate::tools::clients;
 
-/// The chart, in the repository.
+/// Path of the operator's chart, relative to the repository root.
 pub(super) const CHART: &str = "charts/quorate-operator";
 
-/// How long the operator may take to be available.
+/// Timeout for the operator to become available.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Has Helm wait until what it wrote works.
+/// Helm flags that wait until the release's resources are ready.
 const WAIT: [&str; 3] = ["--wait", "--timeout", "3m"];
 
 /// Installs or upgrades the operator, waits until it is available, and lets the chart test itself.

@@ -1,4 +1,4 @@
-//! kubectl as a function: applies, gets, deletes.
+//! A wrapper around the `kubectl` command to apply, get and delete objects.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,10 +10,10 @@ use serde_json::Value;
 use crate::peers::wait_for;
 use crate::{shell, tools};
 
-/// Longer than any grace period of a pod here.
+/// Timeout for pod deletion, longer than any termination grace period in the tests.
 const DELETED_LIMIT: Duration = Duration::from_secs(180);
 
-/// kubectl with its kubeconfig.
+/// The kubectl binary and the kubeconfig to run it with.
 #[derive(Debug, Clone)]
 pub struct Kubectl {
     program: PathBuf,

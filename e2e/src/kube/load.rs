@@ -1,4 +1,4 @@
-//! A steady write load through the client Service, and the record of what was acknowledged.
+//! Generates a steady write load through the client Service, and records the acknowledged writes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,18 +14,18 @@ use super::connect;
 use crate::peers::client::flags;
 use crate::peers::{Client, Failure, wait_for};
 
-/// How long one reply may take before the writer connects anew.
+/// Reply timeout, after which a writer reconnects.
 const REPLY_LIMIT: Duration = Duration::from_secs(4);
-/// Pause after a failed connection.
+/// Retry delay after a failed connection attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Pause between writes of one writer: a load, not a benchmark.
+/// Pause between the writes of one writer, which keeps the load moderate.
 const WRITE_PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Default)]
 struct Record {
     /// Acknowledged nodes and their data.
     acknowledged: BTreeMap<String, Vec<u8>>,
-    /// When each acknowledgement came.
+    /// Arrival time of each acknowledgement.
     times: Vec<Instant>,
 }
 

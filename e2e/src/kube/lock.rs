@@ -1,4 +1,4 @@
-//! Clients that take turns with a lock, each in one session, and notice if two hold it at once.
+//! Clients that compete for a ZooKeeper lock, each in a single session, and detect violations of mutual exclusion.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const PATH: &str = "/lock";
 const CLIENTS: usize = 3;
 const SESSION: Duration = Duration::from_secs(30);
 
-/// How long the lock is held, and the pause of a client that waits.
+/// Time for which a client holds the lock, and the polling interval of a waiting client.
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ struct Shared {
     turns: AtomicU64,
 }
 
-/// The clients at work.
+/// The running clients that compete for the lock.
 #[derive(Debug)]
 pub(super) struct Lock {
     shared: Arc<Shared>,

@@ -1,4 +1,4 @@
-//! Clients of kazoo, Curator and go-zookeeper that lock, write and watch all the time.
+//! Runs kazoo, Curator and go-zookeeper clients that continuously take locks, write and watch.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,10 +9,10 @@ use crate::lab::programs::Program;
 use crate::peers::programs;
 use crate::progress::Progress;
 
-/// Clients of each library.
+/// Number of clients per library.
 const CLIENTS: usize = 3;
 
-/// The running programs.
+/// The running client programs, one per library.
 pub(super) struct Locks(Vec<Program>);
 
 impl Locks {

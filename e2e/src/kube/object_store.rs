@@ -1,5 +1,5 @@
-//! An object store that refuses everybody, as S3 does whose credentials are wrong; on an address that pods of the
-//! harness's own cluster reach.
+//! A mock object store that rejects every request, as S3 does for wrong credentials. It listens on an address that pods
+//! of the harness's cluster can reach.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
@@ -11,17 +11,17 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-/// What it answers to everything.
+/// The S3 error body returned for every request.
 const REFUSAL: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><Error><Code>SignatureDoesNotMatch</Code>\
     <Message>The request signature does not match</Message></Error>";
 
-/// Longest head of a request that is read, bytes.
+/// Maximum size of a request's headers, in bytes.
 const HEAD_MAX: usize = 16 * 1024;
 
-/// How long a client may take to ask.
+/// Timeout for a client to send its request.
 const ASK_LIMIT: Duration = Duration::from_secs(5);
 
-/// The store; it ends when this is dropped.
+/// A mock S3 server that rejects every request. It stops when dropped.
 #[derive(Debug)]
 pub(super) struct RefusingStore {
     address: SocketAddr,

@@ -1,5 +1,6 @@
-//! Three servers of Apache ZooKeeper in a StatefulSet, with a headless Service and one for clients, as charts and
-//! operators arrange them. The nodes are this machine, so the pods mount its Java instead of having an image with one.
+//! Deploys the source of a migration: three Apache ZooKeeper servers in a StatefulSet with a headless and a client
+//! Service, laid out as common charts and operators do. The nodes share the host's file system, so the pods mount the
+//! host's Java instead of using a Java image.
 
 pub(super) mod owner;
 pub(super) mod stackable;
@@ -18,18 +19,18 @@ use crate::shell;
 /// Number of servers.
 pub(super) const SERVERS: usize = 3;
 
-/// The ConfigMap with the settings of pravega's servers.
+/// The ConfigMap with the server settings in the Pravega layout.
 const CONFIG_MAP: &str = "zookeeper-configmap";
 
-/// Whose arrangement of servers it is.
+/// The chart or operator whose deployment layout is imitated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A Helm release with static members, settings in variables, and a NetworkPolicy.
+    /// A Helm release with static membership, settings in environment variables, and a NetworkPolicy.
     Bitnami,
-    /// An operator's object with dynamic members, settings in a ConfigMap, pods that start in order, and DNS names for
-    /// ready pods only.
+    /// An operator-managed ensemble with dynamic membership, settings in a ConfigMap, ordered pod startup, and DNS
+    /// records for ready pods only.
     Pravega,
-    /// Static members, with TLS between them and for clients.
+    /// Static membership, with TLS for both peers and clients.
     Stackable,
 }
 

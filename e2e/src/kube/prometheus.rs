@@ -1,9 +1,8 @@
-//! A Prometheus of Debian's beside the cluster: it scrapes servers and operators as the configuration that is
-//! shipped says, and reads the rules that are shipped.
+//! Runs Debian's Prometheus next to the cluster, with the shipped scrape configuration and rules.
 //!
-//! Debian's has no discovery by Kubernetes. The harness lists the pods in its place and writes them down with
-//! the labels of that discovery, so that the relabelling of `deploy/monitoring/prometheus.yaml` is what makes
-//! the labels of the metrics.
+//! Debian's build lacks Kubernetes service discovery. The harness lists the pods instead and writes them to target
+//! files with the same meta labels, so the relabelling in `deploy/monitoring/prometheus.yaml` still produces the metric
+//! labels.
 
 mod answers;
 mod api;
@@ -28,10 +27,10 @@ use crate::progress::Progress;
 use crate::shell;
 use crate::tools::debian;
 
-/// Until it answers.
+/// Timeout for Prometheus to become ready.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// A running Prometheus; it ends, and what it stored goes, when this is dropped.
+/// A running Prometheus. Dropping it stops the process and deletes its data.
 #[derive(Debug)]
 pub(super) struct Prometheus {
     process: Child,

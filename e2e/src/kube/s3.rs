@@ -1,4 +1,4 @@
-//! A real S3 server that the pods of the harness's own cluster reach, and its faults.
+//! Runs MinIO as an S3 server that pods of the harness's cluster can reach, with fault injection.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -19,7 +19,7 @@ use crate::peers::{ports, wait_for};
 use crate::plain_http;
 use crate::tools::conda;
 
-/// The bucket that it has.
+/// Name of the bucket for backups.
 pub(super) const BUCKET: &str = "backups";
 
 const USER: &str = "harness";
@@ -27,7 +27,7 @@ const PASSWORD: &str = "right-password";
 
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// A slow store takes this many bytes of a connection at a time, with [`SLOW_PAUSE`] in between.
+/// Number of bytes that a slow store relays per connection between pauses of [`SLOW_PAUSE`].
 const SLOW_BYTES: usize = 100;
 const SLOW_PAUSE: Duration = Duration::from_millis(100);
 
@@ -43,7 +43,7 @@ pub(super) fn credentials(address: SocketAddr, password: &str) -> Value {
     })
 }
 
-/// What is wrong with a store.
+/// A fault to inject into the object store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StoreFault {
     Away,
@@ -52,7 +52,7 @@ pub(super) enum StoreFault {
     WrongCredentials,
 }
 
-/// MinIO on loopback, behind a relay that can be slow. Both end when this is dropped.
+/// MinIO on loopback, behind a TCP relay that can be throttled. Dropping it stops both.
 pub(super) struct S3 {
     process: Option<Process>,
     disk: SmallDisk,

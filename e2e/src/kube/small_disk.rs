@@ -1,4 +1,4 @@
-//! The volumes of the harness's own cluster as directories, and small file systems of memory that can be filled.
+//! Locates the host directory of a volume in the harness's cluster, and mounts a small tmpfs that tests can fill.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -16,16 +16,16 @@ use crate::cluster::Layout;
 use crate::linux;
 use crate::shell;
 
-/// Size of the file system.
+/// Size of the tmpfs.
 const SIZE: &str = "1g";
 
-/// The file that takes the room.
+/// Name of the file that fills the disk.
 const BALLAST: &str = "ballast";
 
-/// What is written at once.
+/// Number of bytes appended to the ballast file in each step.
 const STEP_BYTES: usize = 16 << 20;
 
-/// Between two of these.
+/// Pause between two steps of filling the disk.
 const STEP_PAUSE: Duration = Duration::from_millis(500);
 
 /// Where the volume of a claim is on this machine.
@@ -47,7 +47,7 @@ pub(super) fn volume_of(layout: &Layout, zke: &Zke<'_>, claim: &str) -> Result<P
     Ok(path)
 }
 
-/// A small file system in the place of a directory, until this is dropped.
+/// A small tmpfs mounted over a directory until dropped.
 pub(super) struct SmallDisk(PathBuf);
 
 impl SmallDisk {

@@ -1,4 +1,4 @@
-//! Every version of an object, by `kubectl get --watch`. Polling misses states on a busy machine.
+//! Streams every version of an object with `kubectl get --watch`, because polling misses states on a busy machine.
 
 use std::io::BufReader;
 use std::process::{Child, Stdio};

@@ -1,4 +1,4 @@
-//! A ZkEnsemble as its status shows it.
+//! Reads the status and pods of a `ZkEnsemble` through kubectl.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{CLIENT_PORT, Kubectl, connect};
 use crate::progress::{Look, Progress};
 
-/// An ensemble on a cluster.
+/// A handle to a `ZkEnsemble` on a cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Zke<'a> {
     pub(super) kubectl: &'a Kubectl,

@@ -1,4 +1,4 @@
-//! Whether the servers have every acknowledged write, and equal trees.
+//! Verifies that every server has all acknowledged writes, and that their trees are equal.
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,4 +1,4 @@
-//! What is done to servers, and to which.
+//! Fault injection for a `Lab`: kills, terminates and partitions servers.
 
 use anyhow::Result;
 

@@ -1,9 +1,8 @@
-//! Slow links, and links that lose what is sent in one direction.
+//! Injects slow links and one-way packet loss.
 //!
-//! `tc` acts on what leaves a server's namespace. Where the kernel has `netem`, packets are delayed by
-//! a time that varies; elsewhere (`tbf`) they wait behind each other on a thin line, and some are
-//! lost. What is sent to a server whose hardware address is given wrongly arrives nowhere, and nobody
-//! hears of it.
+//! `tc` shapes the egress traffic of a server's namespace. If the kernel has `netem`, packets get a variable delay.
+//! Otherwise `tbf` limits the bandwidth and drops some packets. One-way loss uses a wrong MAC address for the
+//! destination, so packets disappear without an error.
 
 use std::path::Path;
 
@@ -13,18 +12,18 @@ use crate::lab::network::Network;
 use crate::lab::random::Random;
 use crate::shell;
 
-/// A hardware address that nobody has.
+/// An unused MAC address. Packets sent to it are silently lost.
 const NOBODY: &str = "02:00:00:00:00:01";
 
-/// The last byte of a gateway with that hardware address, and the number of the routing table that leads to it.
+/// Last address byte of the black-hole gateway, and the number of the routing table that routes to it.
 const NOWHERE: u8 = 200;
 
-/// The links of a network that are not as they were.
+/// Tracks the link faults that are currently injected into a network.
 #[derive(Debug)]
 pub struct Links {
     slow: Vec<u8>,
     cut: Vec<(u8, u8)>,
-    /// The server of each rule that loses the packets of a port.
+    /// The server id of each active rule that drops the packets of a port.
     filtered: Vec<u8>,
     has_netem: bool,
 }

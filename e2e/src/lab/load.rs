@@ -1,8 +1,7 @@
-//! A write load that remembers what was acknowledged, and checks later that it is there.
+//! A write load that records acknowledged writes, and later verifies that they exist.
 //!
-//! Each writer creates nodes with numbers of its own and, in between, sets its register to the
-//! number of the write. A write whose reply did not come is never tried again under its number: it
-//! may or may not be there, and both are right.
+//! Each writer alternates between creating numbered znodes and setting its register znode to the number of the write. A
+//! write without a reply is never retried under the same number, and may be either present or absent.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,19 +16,20 @@ use crate::peers::client::flags::PERSISTENT;
 use crate::peers::tree::{self, Tree};
 use crate::peers::{Client, Failure, wait_for};
 
-/// Session time-out of the writers, and how long they wait for a reply.
+/// Session timeout of the writers, also used as the reply timeout.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Pause of a writer that found no server.
+/// Retry delay after a writer failed to connect to any server.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The node under which everything is.
+/// The parent of all znodes that the load writes.
 const ROOT: &str = "/load";
 
-/// Codes that say that nothing was done because the server is on its way down or out.
+/// Transient errors of a server that is shutting down or leaving the quorum: ConnectionLoss, SessionExpired and
+/// SessionMoved.
 const TRANSIENT: [i32; 3] = [-4, -112, -118];
 
-/// What one writer knows.
+/// One writer's record of its acknowledged and attempted writes.
 #[derive(Debug, Default, Clone)]
 struct Ledger {
     created: BTreeSet<u64>,
@@ -37,7 +37,7 @@ struct Ledger {
     attempted: u64,
 }
 
-/// Writers at work.
+/// The running writer threads.
 #[derive(Debug)]
 pub struct Load {
     stop: Arc<AtomicBool>,
@@ -46,7 +46,7 @@ pub struct Load {
     threads: Vec<JoinHandle<Result<()>>>,
 }
 
-/// Everything that was acknowledged.
+/// The acknowledged writes of all writers.
 #[derive(Debug)]
 pub struct Acknowledged {
     ledgers: Vec<Ledger>,

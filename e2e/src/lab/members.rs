@@ -1,4 +1,4 @@
-//! The members of an ensemble as its config node tells them, and how they are changed.
+//! Reads an ensemble's membership from `/zookeeper/config`, and changes it with `reconfig`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,31 +12,31 @@ use zk_wire::client::request::ReconfigRequest;
 use super::Lab;
 use crate::peers::{Client, Ensemble, Failure, four_letter, wait_for};
 
-/// How long a change may take until all have it and are in their roles, on a busy machine.
+/// Timeout for all servers to apply a membership change and assume their roles, on a busy machine.
 pub(crate) const SETTLE: Duration = Duration::from_secs(240);
 
-/// Session time-out and patience of the one who asks.
+/// Session and reply timeout of the client that sends `reconfig`.
 pub(crate) const LIMIT: Duration = Duration::from_secs(6);
 
-/// What Apache answers when the new members have no quorum that is up to date.
+/// The NewConfigNoQuorum error: the new membership has no quorum of servers that are in sync.
 pub(crate) const NO_QUORUM: i32 = -13;
 
-/// Another change is under way.
+/// The ReconfigInProgress error: another membership change is in progress.
 const IN_PROGRESS: i32 = -14;
 
-/// Refusals after which it is asked again.
+/// Error codes after which a `reconfig` is retried.
 const TRANSIENT: [i32; 5] = [NO_QUORUM, IN_PROGRESS, -4, -112, -118];
 
-/// Pause before a change is asked for again.
+/// Delay before a `reconfig` is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Where the members are listed.
+/// The znode that lists the members.
 const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// `server.N` lines by N, roles and client addresses included.
+/// Maps each server id N to its full `server.N` line, including role and client address.
 pub(crate) type Members = BTreeMap<u8, String>;
 
-/// What the config node says.
+/// The parsed content of `/zookeeper/config`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) members: Members,
@@ -66,12 +66,12 @@ impl Config {
     }
 }
 
-/// Whether the members are named one by one or all at once.
+/// The form of a `reconfig` request: incremental or non-incremental.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
-    /// Who joins, changes or leaves.
+    /// Lists the servers that join, change or leave.
     Incremental,
-    /// Who is there in the end.
+    /// Lists the complete new membership.
     Whole,
 }
 

@@ -1,4 +1,4 @@
-//! Which kinds of servers an ensemble is made of.
+//! Describes an ensemble's combination of Apache and Quorate servers.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,14 +7,14 @@ use anyhow::{Error, Result, bail, ensure};
 
 use crate::peers::Kind;
 
-/// Kinds of the voters, then of the observers; ids count from 1 through both.
+/// The implementation of each voter and observer. Server ids start at 1, with the voters first.
 ///
-/// As text: `aqq/q` is one voter of Apache, two of Quorate and an observer of Quorate.
+/// In text form, `aqq/q` is one Apache voter, two Quorate voters and one Quorate observer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mix {
-    /// Who votes.
+    /// The implementation of each voter.
     pub voters: Vec<Kind>,
-    /// Who does not.
+    /// The implementation of each observer.
     pub observers: Vec<Kind>,
 }
 

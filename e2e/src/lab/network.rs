@@ -1,14 +1,14 @@
-//! A network namespace for each server, and two bridges to which their cables lead.
+//! A partitionable network: each server has a network namespace, connected by a veth pair to one of two bridges.
 //!
 //! ```text
 //!   clients  10.213.N.254 on both bridges
-//!     |-- bridge a -- cable -- server 1  10.213.N.1
-//!     |            `- cable -- server 2  10.213.N.2
-//!     `-- bridge b -- cable -- server 3  10.213.N.3     cut off from 1 and 2, not from its clients
+//!     |-- bridge a -- veth -- server 1  10.213.N.1
+//!     |            `- veth -- server 2  10.213.N.2
+//!     `-- bridge b -- veth -- server 3  10.213.N.3     cut off from 1 and 2, not from its clients
 //! ```
 //!
-//! A partition is real: a server's cable is moved to the other bridge. Clients reach every server all
-//! the time, since a cut-off server that still answers its clients is the interesting one.
+//! A partition moves a server's veth to the other bridge. Clients can always reach every server, because an isolated
+//! server that still answers its clients is the case worth testing.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -24,14 +24,13 @@ use crate::shell;
 /// Last byte of the clients' address.
 const CLIENTS: u8 = 254;
 
-/// Where the time of its start is in a process's `stat`, after the program's name.
+/// Index of the start time among the fields of `/proc/PID/stat` that follow the command name.
 const STARTED_AT: usize = 19;
 
-/// The network of one ensemble; dropping it removes it, and the next one that is made removes what a
-/// run left that was killed.
+/// The network of one ensemble. Dropping it removes it. Creating a network also removes those left by killed runs.
 #[derive(Debug)]
 pub struct Network {
-    /// Third byte of the addresses, and part of all names.
+    /// The network number: the third byte of its addresses, and part of its interface and namespace names.
     number: u8,
     servers: u8,
 }
@@ -39,9 +38,9 @@ pub struct Network {
 /// A side of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// Where everyone is at first.
+    /// The side on which all servers start.
     A,
-    /// Apart.
+    /// The side to which partitioned servers are moved.
     B,
 }
 

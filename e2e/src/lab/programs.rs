@@ -1,4 +1,5 @@
-//! Programs with clients that others wrote, which work until their input ends and then report.
+//! Runs load programs that use third-party client libraries. Each runs until its standard input closes, then prints a
+//! report.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -10,26 +11,26 @@ use tempfile::NamedTempFile;
 
 use crate::shell;
 
-/// A running program.
+/// A running client program.
 #[derive(Debug)]
 pub(crate) struct Program {
     pub(crate) name: &'static str,
     child: Child,
     stdout: BufReader<ChildStdout>,
-    /// What its clients say of their connections.
+    /// The program's standard error, to which its clients log connection events.
     log: NamedTempFile,
 }
 
-/// What a program prints at its end.
+/// The JSON report that a client program prints before it exits.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Report {
     pub(crate) operations: u64,
     pub(crate) events: u64,
-    /// When (ms since 1970), and the port or the id of the server.
+    /// Lost connections, as (Unix time in milliseconds, port or id of the server).
     #[serde(default)]
     lost: Vec<(f64, u16)>,
-    /// Of programs that go on in a new session; for the others that is an error.
+    /// Number of lost sessions, for programs that continue in a new session. Other programs report an error instead.
     #[serde(default)]
     pub(crate) sessions_lost: usize,
     pub(crate) errors: Vec<String>,

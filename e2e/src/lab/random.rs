@@ -1,6 +1,6 @@
-//! Numbers that follow from a seed alone (SplitMix64), so that a run can be had again.
+//! A seeded pseudo-random number generator (SplitMix64), which makes test runs reproducible.
 
-/// A generator; equal seeds give equal numbers.
+/// A SplitMix64 generator. Equal seeds produce equal sequences.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 

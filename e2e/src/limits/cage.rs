@@ -1,4 +1,4 @@
-//! Bounds around a server: a control group for its memory, and a limit of file descriptors.
+//! Limits a server's resources with a memory cgroup and a file descriptor limit.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,14 +13,14 @@ use crate::peers::Process;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 
-/// Attempts to remove a group whose process has just ended.
+/// Maximum attempts to remove a cgroup whose process has just exited.
 const REMOVALS_MAX: usize = 100;
 
-/// A control group with a limit of memory, of either version.
+/// A cgroup (v1 or v2) with a memory limit.
 #[derive(Debug)]
 pub(crate) struct Cage {
     group: PathBuf,
-    /// Where this process belongs.
+    /// The original cgroup of the harness process.
     home: PathBuf,
 }
 

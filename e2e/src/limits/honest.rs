@@ -1,4 +1,4 @@
-//! Clients that mean well: they write and read, and must neither wait long nor lose their sessions.
+//! Well-behaved clients that write and read during a stress test. They must keep their sessions and see low latency.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -12,23 +12,23 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use crate::peers::Client;
 use crate::peers::client::flags::EPHEMERAL_SEQUENTIAL;
 
-/// Clients of each server.
+/// Number of clients per server.
 const EACH: usize = 2;
 
-/// Time-out of their sessions, and the longest wait for an answer.
+/// Session timeout, also used as the reply timeout.
 const SESSION: Duration = Duration::from_secs(30);
 
 /// Pause between two writes.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Clients at work.
+/// The running well-behaved clients.
 #[derive(Debug)]
 pub(crate) struct Honest {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Result<Vec<Duration>>>>,
 }
 
-/// How long they waited.
+/// Request latency statistics: count, median, 99th percentile and maximum.
 #[derive(Debug)]
 pub(crate) struct Latencies {
     count: usize,

@@ -1,4 +1,4 @@
-//! Clients and strangers that pile up whatever a server holds for them, each kind in a thread of its own.
+//! Load generators that each exhaust one kind of server resource from their own thread.
 
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind, Read, Write};
@@ -16,41 +16,41 @@ use zk_wire::{Xid, Zxid};
 use crate::peers::client::framed;
 use crate::peers::{Client, Failure, Server};
 
-/// Who may have snapshots: the digest of `super:pw`.
+/// The setting that makes `super:pw` the super user, who may download snapshots.
 pub(super) const SUPER: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
-/// A node whose data nobody reads though many ask for it.
+/// A large znode that clients request many times without reading the replies.
 pub(super) const LARGE_PATH: &str = "/large";
 
-/// Its length, and that of long paths and requests, bytes: just within `jute.maxbuffer`.
+/// Size in bytes of the large znode, and of long paths and requests: just under `jute.maxbuffer`.
 pub(super) const LARGE_LEN: usize = 900_000;
 
-/// Time-out of sessions that are left alone.
+/// Timeout of the abandoned sessions.
 const SESSION: Duration = Duration::from_secs(10);
 
-/// How long a server may leave a connection without an answer.
+/// I/O timeout of the load generators' connections.
 const IO_MAX: Duration = Duration::from_secs(5);
 
-/// Pause between two rounds.
+/// Pause between two rounds of a load generator.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Silent connections to each port.
+/// Number of idle connections to each port.
 const SILENT: usize = 400;
 
-/// Clients that send the half of a long request.
+/// Number of clients that send only half of a large request.
 const HALVES: usize = 100;
 
-/// Downloads at once.
+/// Number of concurrent snapshot downloads.
 const DOWNLOADS: usize = 50;
 
-/// Clients that do not read.
+/// Number of clients that never read their replies.
 const NOT_READING: usize = 16;
 
-/// Requests that are sent in one piece by those who are held.
+/// Number of requests that each suspended connection sends in one batch.
 const PIPELINED: usize = 50;
 
-/// One kind of what a server holds.
+/// A kind of server resource to exhaust.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Part {
     /// Idle connections, on every port.

@@ -1,4 +1,4 @@
-//! What a server holds at one moment.
+//! Samples the resource usage of a server.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -7,12 +7,12 @@ use anyhow::Result;
 
 use crate::peers::{Server, four_letter};
 
-/// What is looked at.
+/// A server's resource usage at one moment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct State {
-    /// Memory, bytes.
+    /// Resident memory in bytes.
     pub(super) resident: u64,
-    /// Open files.
+    /// Number of open file descriptors.
     pub(super) descriptors: usize,
     pub(super) watches: u64,
     pub(super) sessions: u64,

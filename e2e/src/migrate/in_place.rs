@@ -1,4 +1,4 @@
-//! A server of the other kind goes on with a directory.
+//! Replaces a server with the other implementation, reusing its data directory.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use super::Migration;
 use super::losses::Turn;
 use crate::peers::Kind;
 
-/// How Java ends after SIGTERM.
+/// Exit code of a JVM that was stopped by SIGTERM.
 const JAVAS_END: i32 = 143;
 
 impl Migration<'_> {

@@ -1,12 +1,11 @@
-//! Why clients lost their connections while servers were replaced.
+//! Attributes each client disconnect during a migration to an expected cause, and fails on unexplained ones.
 
 use anyhow::{Result, ensure};
 
 use crate::lab::programs::{Program, now_ms};
 use crate::peers::{Ensemble, Kind};
 
-/// How much later a client may tell that its server is gone, ms: they share the processors with the
-/// servers that start.
+/// Maximum delay, in milliseconds, before a client reports a disconnect. Clients compete for CPU with starting servers.
 const LATE_MS: u64 = 5_000;
 
 /// Ends a program, and tells what its clients saw.
@@ -37,27 +36,27 @@ pub(super) fn explain(program: Program, turns: &[Turn]) -> Result<String> {
     ))
 }
 
-/// Why a connection was lost.
+/// The expected cause of a client disconnect.
 enum Cause {
-    /// Its server was stopped.
+    /// The client's server was stopped.
     Stopped,
-    /// Its server is one of Apache's, and the leader or the members changed.
+    /// The client's server is an Apache server, and the leader or the membership changed.
     ApachesChange,
-    /// Its server became a follower under a leader of Apache's, to whom a server that connects again
-    /// is another one: the first write of each session is refused as that of one that moved.
+    /// The client's server became a follower under an Apache leader. That leader treats the reconnected server as a
+    /// different one, and rejects each session's first write with SessionMoved.
     TurnedUnderApache,
 }
 
-/// A time in which something was done to the ensemble.
+/// One step of a migration: its time interval and the servers that it affects.
 #[derive(Debug)]
 pub(super) struct Turn {
     from_ms: u64,
     until_ms: u64,
-    /// Whom it was done to, by client port.
+    /// Client port of the server that this step stops, if any.
     stopped: Option<u16>,
-    /// The ports of Apache's servers.
+    /// Client ports of the Apache servers.
     apaches: Vec<u16>,
-    /// The port of the server that gets another role under a leader of Apache's, if any.
+    /// Client port of the server that changes its role under an Apache leader, if any.
     turned: Option<u16>,
 }
 

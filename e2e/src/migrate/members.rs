@@ -1,4 +1,4 @@
-//! A server with an empty directory joins, and an old one leaves.
+//! Replaces a server through reconfiguration: a new server joins with an empty data directory, and the old one leaves.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use crate::lab::members::{Members, Way, bring, settled};
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings};
 
-/// What the servers need for it.
+/// The `zoo.cfg` settings that reconfiguration requires in this test.
 pub(super) const SETTINGS: [&str; 3] = [
     "reconfigEnabled=true",
     "skipACL=yes",

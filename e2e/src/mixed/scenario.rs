@@ -1,4 +1,4 @@
-//! What one mixed ensemble goes through.
+//! The fault scenario that runs on each mixed ensemble.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -14,28 +14,28 @@ use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Client, Ensemble, Kind, Settings, four_letter, tree, wait_for};
 use crate::progress::Progress;
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 4;
 
-/// Pause of each after a write: elections and the start of servers are what this is about.
+/// Pause after each write. The load is light because the test is about elections and server startup.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Writes after which a server that missed them cannot be synchronized from the leader's memory.
+/// Number of missed writes after which a server cannot be synchronized from the leader's in-memory log.
 const FAR_BEHIND: u64 = 1500;
 
-/// Writes by which the wanted leader gets ahead of those that wait.
+/// Number of writes by which the intended leader gets ahead of the other servers, so that it wins the election.
 const AHEAD: u64 = 20;
 
-/// Time-out of the last writer.
+/// Timeout of the client that makes the final writes.
 const WRITE_LIMIT: Duration = Duration::from_secs(20);
 
-/// Writes after which digests are compared: enough that each member remembers several of them.
+/// Number of final writes before digests are compared, enough for each member to record several digests.
 const LAST_WRITES: u32 = 300;
 
-/// How often members that do not answer are asked again.
+/// Maximum attempts to read from members that do not respond.
 const READS_MAX: u32 = 3;
 
-/// How often a kind is given the chance to lead before that counts as a failure.
+/// Maximum attempts to make a given implementation the leader before the test fails.
 const TURNS_MAX: u32 = 6;
 
 struct Scenario<'a> {

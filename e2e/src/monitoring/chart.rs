@@ -1,3 +1,4 @@
+//! Renders and lints the operator's chart with Helm, and generates the committed golden files.
 use std::path::Path;
 use std::process::Command;
 
@@ -6,16 +7,16 @@ use anyhow::{Context, Result, bail};
 use super::{RULES, file};
 use crate::shell;
 
-/// The chart.
+/// Path of the operator's chart.
 pub const CHART: &str = "charts/quorate-operator";
 
-/// The values with which everything is rendered that can be.
+/// A values file that enables every optional part of the chart.
 pub const EVERYTHING: &str = "e2e/monitoring/everything.yaml";
 
-/// The render with the values that the chart comes with.
+/// Golden file of the chart rendered with its default values.
 const DEFAULT_GOLDEN: &str = "e2e/monitoring/golden/default.yaml";
 
-/// The render with [`EVERYTHING`].
+/// Golden file of the chart rendered with [`EVERYTHING`].
 const EVERYTHING_GOLDEN: &str = "e2e/monitoring/golden/everything.yaml";
 
 /// Renders the chart as a release `quorate` in the namespace `quorate-system`.

@@ -1,9 +1,10 @@
+//! Reads the Grafana dashboards, and extracts their panels and queries.
 use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::text;
 
-/// Where the dashboards are, one file each.
+/// Directory of the Grafana dashboards, with one file each.
 pub const DIRECTORY: &str = "charts/quorate-operator/dashboards";
 
 /// Reads a dashboard by the name of its file.

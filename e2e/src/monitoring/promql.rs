@@ -1,6 +1,7 @@
+//! Extracts the metric names from a PromQL expression.
 use std::collections::BTreeSet;
 
-/// Words of the language that are no names of metrics.
+/// PromQL keywords, which must not be mistaken for metric names.
 const WORDS: [&str; 13] = [
     "and",
     "bool",
@@ -17,7 +18,7 @@ const WORDS: [&str; 13] = [
     "without",
 ];
 
-/// Words that have labels in the parentheses behind them.
+/// PromQL keywords that are followed by a parenthesized list of labels.
 const GROUPING: [&str; 6] = [
     "by",
     "group_left",

@@ -1,4 +1,4 @@
-//! The overload cases. At scale 10, the sizes are the greatest that a request can have.
+//! The workloads of the overload test. At scale 10, requests have their maximum legal size.
 
 use std::iter::repeat_n;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::requests::{LONGEST, ROOT, Run, all, connect, create_op, login, multis
 use crate::peers::client::flags::{EPHEMERAL, PERSISTENT};
 use crate::peers::{Client, wait_for};
 
-/// A workload.
+/// A named workload of the overload test.
 #[derive(Debug)]
 pub(super) struct Case {
     pub(super) name: &'static str,

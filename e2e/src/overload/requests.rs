@@ -1,4 +1,4 @@
-//! The client side of an overload case.
+//! Client helpers that build and pipeline the requests of the overload cases.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -17,28 +17,28 @@ use crate::peers::{Client, Failure};
 pub(super) const SUPER: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
-/// The node under which a case works.
+/// The parent of all znodes that a case creates.
 pub(super) const ROOT: &str = "/o";
 
-/// A little less than the longest request, bytes.
+/// A payload size in bytes just under the maximum request size.
 pub(super) const LONGEST: usize = 1_040_000;
 
-/// The session timeout, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Requests that one connection sends before it reads replies.
+/// Number of requests that a connection pipelines before it reads the replies.
 const PIPELINE: usize = 1_000;
 
-/// One run of a case.
+/// The state of one run of an overload case.
 #[derive(Debug)]
 pub(super) struct Run {
-    /// 1 or 10.
+    /// The scale factor: 1 or 10.
     pub(super) scale: usize,
-    /// A client of a follower.
+    /// A client connected to a follower.
     pub(super) client: Client,
     pub(super) follower: SocketAddr,
     pub(super) leader: SocketAddr,
-    /// The persistent nodes that were created, parents first.
+    /// The persistent znodes created so far, parents first.
     pub(super) created: Vec<String>,
 }
 

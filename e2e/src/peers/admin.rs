@@ -1,4 +1,4 @@
-//! The status page of this project's server: `GET /v1/status` on the admin port.
+//! A client for Quorate's admin port: status, metrics, leadership transfer and migration requests.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,10 +11,10 @@ use serde::Deserialize;
 use super::wait_for;
 use crate::plain_http;
 
-/// How long the page may take.
+/// Timeout for an admin request.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 /// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
@@ -59,13 +59,13 @@ pub fn migrate(address: SocketAddr, query: &str) -> Result<String> {
     plain_http::answer(address, &request, LIMIT * 2, ANSWER_LEN_MAX)
 }
 
-/// What of the page's data the tests look at.
+/// The part of the web UI's overview data that the tests check.
 #[derive(Debug, Deserialize)]
 struct Overview {
     members: Vec<Member>,
 }
 
-/// One member on the page.
+/// One member in the web UI's overview data.
 #[derive(Debug, Deserialize)]
 struct Member {
     id: i64,

@@ -1,4 +1,4 @@
-//! Apache ZooKeeper 3.9.7: its jars, fetched once with Maven, and the command that runs a server.
+//! Fetches and caches the jars of Apache ZooKeeper 3.9.7 with Maven, and builds the command that runs a server.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,17 +10,17 @@ use anyhow::{Context, Result};
 use crate::cache;
 use crate::tools::maven;
 
-/// The version that everything is compared with; the same as in `peers-java/pom.xml`.
+/// The reference version of Apache ZooKeeper. It must match `peers-java/pom.xml`.
 pub const VERSION: &str = zk_wire::APACHE_VERSION;
 
-/// An old release that ensembles are migrated from; the same as in `peers-java/old/pom.xml`.
+/// An old Apache release, used as a migration source. It must match `peers-java/old/pom.xml`.
 pub const OLD_VERSION: &str = "3.5.10";
 
-/// Options of Java for the tests: a heap that is plenty for them, and little enough for five servers on one
-/// machine. Most servers end before the optimizing compiler would pay off.
+/// JVM options for tests. The heap is small enough for five servers on one machine. The optimizing compiler is off,
+/// because most servers exit before it pays off.
 pub const TEST_OPTIONS: [&str; 3] = ["-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
-/// Holds the list that was fetched; written last, so that an interrupted fetch is done again.
+/// Marker file that holds the POM of the completed fetch. It is written last, so an interrupted fetch is repeated.
 const COMPLETE: &str = "complete";
 
 /// Returns the sources of the Java programs.

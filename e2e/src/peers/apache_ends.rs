@@ -1,24 +1,23 @@
-//! How servers of Apache end by defects of their own, read from what they said.
+//! Recognizes crashes of Apache servers that are caused by known Apache bugs, from their logs.
 //!
-//! Only what is proven to be theirs is distinguished; every other end stays a failure.
+//! Only crashes proven to be Apache's fault are recognized. Any other crash fails the test.
 
 use std::net::SocketAddr;
 
-/// What a server found when the transactions after its newest whole snapshot did not follow on it.
+/// Apache's log message for a gap between its newest valid snapshot and the transactions that follow.
 const HOLE: &str = "Committed proposal cached out of order";
 
-/// Where the transactions were read that had the hole, when a running learner does.
+/// The stack frame that shows that a running learner, not a starting one, found the transaction gap.
 const WHILE_FOLLOWING: &str = "ZKDatabase.fastForwardDataBase";
 
-/// Why a server of Apache ended.
+/// A known Apache bug that crashes a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// A learner whose leader is gone brings its database up to its log while its commit processor
-    /// still applies to it, and takes the hole that it sees for damage. Started again, it is well.
+    /// After losing its leader, a learner replays its log while its commit processor is still applying transactions,
+    /// and mistakes the resulting gap for corruption. A restart fixes it.
     ReadWhileApplied,
-    /// A learner that got a snapshot from this leader was killed while it wrote that to its disk, and
-    /// had logged behind it already. At its start the snapshot is cut, and its log has a hole where the
-    /// snapshot was: it never starts again, unless it is emptied.
+    /// A learner was killed while persisting a snapshot from the leader at this address, after it had logged later
+    /// transactions. The truncated snapshot leaves a gap in its history, so it cannot start until its data is erased.
     LoggedBeforeSnapshot(SocketAddr),
 }
 

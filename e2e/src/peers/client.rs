@@ -1,5 +1,5 @@
-//! A small blocking client: one session, one request under way at a time, nothing done behind the
-//! caller's back. It neither reconnects nor pings; every request keeps the session alive.
+//! A minimal blocking ZooKeeper client with one session and no background activity. It neither reconnects nor pings;
+//! only the caller's requests keep the session alive.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -20,38 +20,38 @@ use zk_wire::client::{
 use zk_wire::jute::Reader;
 use zk_wire::{Acl, DecodeError, SessionId, Stat, Xid, Zxid, frame};
 
-/// Longest frame that is taken from a server.
+/// Maximum size of a frame from the server.
 const FRAME_LEN_MAX: usize = 64 << 20;
 
-/// Bytes asked from the socket at once.
+/// Number of bytes requested in each socket read.
 const READ_LEN: usize = 16 << 10;
 
-/// The error number of a node that is not there.
+/// ZooKeeper's NoNode error code.
 pub const NO_NODE: i32 = -101;
 
-/// `flags` of a create.
+/// The `flags` values of a create request.
 pub mod flags {
-    /// Stays until it is deleted.
+    /// A znode that exists until it is deleted.
     pub const PERSISTENT: i32 = 0;
-    /// Goes with its session.
+    /// A znode that is deleted when its session ends.
     pub const EPHEMERAL: i32 = 1;
-    /// Goes with its session and gets a number.
+    /// An ephemeral znode with a sequence number appended to its name.
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
 }
 
-/// Why a request did not succeed.
+/// The error of a failed request.
 #[derive(Debug, Error)]
 pub enum Failure {
-    /// The server said so; nothing was changed.
+    /// The server returned this error code, and changed nothing.
     #[error("the server answered error {0}")]
     Refused(i32),
-    /// The connection broke or stalled; whether a write was done is unknown.
+    /// The connection failed or timed out, so the outcome of a write is unknown.
     #[error("connection lost: {0}")]
     Lost(#[from] io::Error),
-    /// The session is not known or expired.
+    /// The session is unknown or has expired.
     #[error("the server refused the session")]
     Session,
-    /// The server sent something that is no reply to the request.
+    /// The server's frame is not a valid reply to the request.
     #[error("bad reply: {0}")]
     Reply(#[from] DecodeError),
 }
@@ -67,7 +67,7 @@ impl Failure {
     }
 }
 
-/// A connection, plain or with TLS.
+/// A plaintext or TLS stream.
 trait Wire: Read + Write + Send + Debug {}
 
 impl<T: Read + Write + Send + Debug> Wire for T {}

@@ -1,4 +1,4 @@
-//! Ensembles of 1, 3 or 5 servers of either kind, or of both kinds, in a directory of their own.
+//! Runs a local ensemble of Quorate servers, Apache servers or both, in a temporary directory.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -11,21 +11,21 @@ use tempfile::TempDir;
 use super::apache_ends::End;
 use super::{Kind, Server, four_letter, wait_for};
 
-/// How long a start may take: an election of five Java servers on a machine that compiles, and more.
+/// Startup timeout, long enough for five Java servers to elect a leader on a machine that is busy compiling.
 pub const START_LIMIT: Duration = Duration::from_secs(240);
 
-/// What the configuration files say besides ports and members.
+/// The configuration of a test ensemble, apart from its ports and members.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// `tickTime`.
+    /// The `tickTime` setting.
     pub tick: Duration,
-    /// Further lines; a key that is there already takes the last value.
+    /// Additional `zoo.cfg` lines. If a key repeats, the last value wins.
     pub extra: Vec<String>,
-    /// What Apache takes as Java system properties only: `name=value`.
+    /// Java system properties as `name=value`, for settings that Apache does not read from `zoo.cfg`.
     pub properties: Vec<String>,
-    /// Whether the directories are in memory: for tests that are not about disks.
+    /// Whether the data directories are in memory, for tests that are not about disks.
     pub in_memory: bool,
-    /// Where the directories are made; that of the system for temporary files if none.
+    /// Parent of the ensemble's directory. Defaults to the system's temporary directory.
     pub place: Option<PathBuf>,
 }
 
@@ -41,10 +41,10 @@ impl Default for Settings {
     }
 }
 
-/// Servers that know each other; one alone is a standalone server.
+/// A set of local servers configured as one ensemble. A single server runs standalone.
 #[derive(Debug)]
 pub struct Ensemble {
-    /// The servers, by id from 1.
+    /// The servers, ordered by id starting at 1.
     pub servers: Vec<Server>,
     settings: Settings,
     directory: TempDir,

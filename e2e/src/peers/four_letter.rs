@@ -1,4 +1,4 @@
-//! The four-letter words: plain text commands on the client port.
+//! A client for the four-letter words, ZooKeeper's plain-text commands on the client port.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-/// How long a server may take over one word.
+/// Timeout for one four-letter word.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 /// Sends `word` and returns the answer.

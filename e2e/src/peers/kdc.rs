@@ -1,4 +1,4 @@
-//! A KDC of its own on loopback: realm, database and ports below a directory that goes with it.
+//! Runs a private Kerberos KDC on loopback, with its configuration and database in a temporary directory.
 
 use std::fs;
 use std::net::TcpStream;
@@ -14,14 +14,14 @@ use super::{Process, ports, wait_for};
 use crate::shell;
 use crate::tools::kerberos::Kerberos;
 
-/// How long the KDC may take to listen.
+/// Timeout for the KDC to start listening.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// The library of Debian's package faketime, which puts back a program's clock. Its own program would stay between
-/// this one and the KDC, which then outlives it.
+/// The libfaketime library, preloaded to set a program's clock back. The `faketime` wrapper is not used because it
+/// would be the KDC's parent process, and the KDC would survive when it is killed.
 const FAKETIME: &str = "/usr/$LIB/faketime/libfaketime.so.1";
 
-/// One realm.
+/// A Kerberos realm and its running KDC processes.
 #[derive(Debug)]
 pub struct Kdc {
     programs: Kerberos,
@@ -30,12 +30,12 @@ pub struct Kdc {
     processes: Vec<Process>,
 }
 
-/// Which of the two KDCs of a realm: they have the same keys.
+/// Selects one of a realm's two KDCs, which share their keys but have different clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clock {
-    /// Its clock is right.
+    /// The KDC with the correct time.
     Right,
-    /// Its clock is an hour slow.
+    /// The KDC whose clock is one hour behind.
     Slow,
 }
 

@@ -1,7 +1,7 @@
-//! Free ports on loopback.
+//! Allocates free loopback ports for test servers.
 //!
-//! They are taken from below the range that the kernel gives to outgoing connections, so that a
-//! client's own port never sits on the port of a server that is about to come back.
+//! The ports are below the kernel's ephemeral range, so an outgoing connection never occupies the port of a server that
+//! is about to restart.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process;
@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-/// First port of the range, which ends below 32768, where outgoing ports begin on Linux.
+/// First port of the allocation range. The range ends below 32768, where Linux's ephemeral ports begin.
 const FIRST: u16 = 12_000;
 
 /// The range is divided into blocks. A process reserves a block by listening on its first port, so that no other test

@@ -1,4 +1,5 @@
-//! A running server process: watched, measured, and ended by its id whatever happens to the test.
+//! Manages a server child process: its log, its memory usage and its termination. The process is killed on drop, even
+//! if the test fails.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use super::wait_for;
 use crate::shell;
 
-/// How long an ordered end may take before it counts as a hang.
+/// Timeout for a graceful shutdown, after which the process counts as hung.
 const TERMINATE_LIMIT: Duration = Duration::from_secs(60);
 
 /// A child process; dropping it kills it.
@@ -19,16 +20,16 @@ const TERMINATE_LIMIT: Duration = Duration::from_secs(60);
 pub struct Process {
     child: Child,
     log: PathBuf,
-    /// Length of the log when it was started, bytes.
+    /// Length of the log file in bytes when the process started.
     log_from: usize,
 }
 
-/// Memory of a process as the kernel accounts it, bytes.
+/// Memory usage of a process in bytes, as reported by the kernel.
 #[derive(Debug, Clone, Copy)]
 pub struct Memory {
-    /// Resident now (`VmRSS`).
+    /// Current resident set size (`VmRSS`).
     pub resident: u64,
-    /// The most that was ever resident (`VmHWM`).
+    /// Peak resident set size (`VmHWM`).
     pub peak: u64,
 }
 

@@ -1,7 +1,7 @@
-//! The client programs that others wrote, each with a small script of ours around it: kazoo,
-//! Apache's Java client, the crate `zookeeper-client`.
+//! Runs small test programs built on third-party client libraries: kazoo, Apache's Java client and the
+//! `zookeeper-client` crate.
 //!
-//! Each takes a connect string, prints one line of JSON and ends with 0 when everything held.
+//! Each takes a connect string, prints one line of JSON, and exits with 0 if all its checks pass.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::progress::Progress;
 use crate::tools::go_compiler;
 use crate::{cache, shell};
 
-/// Name of the Rust program beside the hand tool's binary.
+/// Name of the Rust test client, whose binary is next to the `quorate-e2e` binary.
 const RUST_PROGRAM: &str = "quorate-e2e-client";
 
 const GO_LOCKS: [(&str, &str); 3] = [
@@ -23,12 +23,12 @@ const GO_LOCKS: [(&str, &str); 3] = [
     ("main.go", include_str!("../../clients/go-locks/main.go")),
 ];
 
-/// What one program reported.
+/// The report of one client program.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Whose client.
+    /// Name of the client library.
     pub name: &'static str,
-    /// The line of JSON that it printed.
+    /// The line of JSON that the program printed.
     pub report: String,
 }
 

@@ -1,4 +1,4 @@
-//! This project's server binary, built before the tests run, and the command that runs it.
+//! Locates the prebuilt Quorate server binary, and builds the command that runs it.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 
-/// Names the binary where it is not in the release directory of the workspace.
+/// Environment variable with the path of the server binary. The default is the workspace's release build.
 const VARIABLE: &str = "QUORATE_BIN";
 
 /// Returns the path of the server binary: `$QUORATE_BIN`, or `target/release/quorate`.

@@ -1,4 +1,4 @@
-//! One server of either kind: its directory, its ports, its configuration file, its process.
+//! Manages one local Quorate or Apache server: its directory, ports, configuration file and process.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 use super::ensemble::Settings;
 use super::{Process, apache, apache_ends, four_letter, ports, quorate, wait_for};
 
-/// Which program serves.
+/// A server implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Kind {
     /// Apache ZooKeeper, the reference.
@@ -32,35 +32,35 @@ impl Kind {
     }
 }
 
-/// The ports of a server, all on loopback.
+/// The loopback ports of a server.
 #[derive(Debug, Clone, Copy)]
 pub struct Ports {
-    /// For clients.
+    /// The client port.
     pub client: u16,
-    /// Where learners connect while it leads.
+    /// The quorum port, to which learners connect while the server leads.
     pub quorum: u16,
-    /// For election messages.
+    /// The leader election port.
     pub election: u16,
-    /// For HTTP; Apache's servers use it only where a test switches it on.
+    /// The admin HTTP port. Apache servers use it only if a test enables it.
     pub admin: u16,
 }
 
-/// A server, running or not.
+/// A local test server, which may or may not be running.
 #[derive(Debug)]
 pub struct Server {
-    /// Its number, from 1.
+    /// The server id, starting at 1.
     pub id: u8,
-    /// Which program.
+    /// The server implementation.
     pub kind: Kind,
-    /// Where it listens.
+    /// The ports on which the server listens.
     pub ports: Ports,
-    /// Whether it has no vote.
+    /// Whether the server is an observer.
     pub observer: bool,
-    /// A further address for its peers (`multiAddress.enabled`).
+    /// A second address for peer connections (`multiAddress.enabled`).
     pub second_host: Option<Ipv4Addr>,
-    /// Where its transaction log is (`dataLogDir`), if not in the data directory.
+    /// The transaction log directory (`dataLogDir`), if it differs from the data directory.
     pub data_log_directory: Option<PathBuf>,
-    /// Whether it starts with the lowest processor priority.
+    /// Whether the server starts with the lowest CPU priority.
     pub low_priority: bool,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,

@@ -1,5 +1,5 @@
-//! The part of the hand tool that needs no Kubernetes: client programs, kill loops and
-//! garbage, against real servers on loopback.
+//! The `quorate-e2e` subcommands that run client programs, kill loops and malformed frames against real servers,
+//! without Kubernetes.
 
 use std::time::SystemTime;
 
@@ -11,39 +11,39 @@ use crate::faults::garbage;
 use crate::kill_loop;
 use crate::progress::Progress;
 
-/// What can be done to servers.
+/// Subcommands that test servers without Kubernetes.
 #[derive(Debug, Subcommand)]
 pub enum PeerJob {
     /// Run kazoo, Apache's Java client and the crate zookeeper-client against running servers.
     Clients {
-        /// Where the servers are: host:port, more with commas.
+        /// Connect string: comma-separated host:port pairs.
         #[arg(long)]
         connect: String,
     },
-    /// Kill servers under a write load again and again, and look for lost writes.
+    /// Repeatedly kill servers under a write load, and check for lost writes.
     Killloop {
-        /// Which server.
+        /// Server implementation to test.
         #[arg(long, value_enum, default_value = "quorate")]
         kind: Kind,
-        /// How many: 1, 3 or 5.
+        /// Number of servers: 1, 3 or 5.
         #[arg(long, default_value_t = 1)]
         servers: usize,
-        /// How many kills.
+        /// Number of kills.
         #[arg(long, default_value_t = 200)]
         kills: u32,
-        /// Decides who is killed when; the time of day if not given.
+        /// Random seed for the victims and the timing. Defaults to the current time.
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Send garbage to the client, quorum and election ports of three servers.
+    /// Send malformed frames to the client, quorum and election ports of three servers.
     Garbage {
-        /// Which server.
+        /// Server implementation to test.
         #[arg(long, value_enum, default_value = "quorate")]
         kind: Kind,
-        /// How many frames.
+        /// Number of frames.
         #[arg(long, default_value_t = 20_000)]
         frames: usize,
-        /// Decides the frames; the time of day if not given.
+        /// Random seed for the frames. Defaults to the current time.
         #[arg(long)]
         seed: Option<u64>,
     },

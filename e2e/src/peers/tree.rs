@@ -1,4 +1,4 @@
-//! Everything that a server holds, read through its client port, to be compared with another's.
+//! Reads a server's whole data tree through its client port, and compares the trees of servers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,16 +13,16 @@ use zk_wire::client::Request;
 use super::Client;
 use super::client::{Failure, NO_NODE};
 
-/// How long a server may take over one reply.
+/// Timeout for one reply.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Depends on the membership and on who wrote it, not on the clients' writes.
+/// This znode is excluded from comparisons. It depends on the membership and the implementation, not on client writes.
 const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// Nodes that are asked for at once.
+/// Number of znodes read in one pipelined batch.
 const AT_ONCE: usize = 100;
 
-/// Data and Stat of each node, by path.
+/// The data and `Stat` of each znode, keyed by path.
 pub type Tree = BTreeMap<String, (Option<Bytes>, Stat)>;
 
 /// Reads the whole tree of a server as of now; `/zookeeper/config` is left out.

@@ -1,4 +1,4 @@
-//! One turn through the matrix.
+//! Runs one pass through the reconfiguration matrix.
 
 use std::net::Ipv4Addr;
 use std::thread;
@@ -19,26 +19,26 @@ use crate::peers::server::Ports;
 use crate::peers::{Client, Kind, Server, Settings, ports};
 use crate::progress::Progress;
 
-/// Latest moments of a leader's death after the request was sent, microseconds: early ones find the
-/// change proposed, late ones find it in force.
+/// Maximum delays, in microseconds, from the request to the leader kill. Short delays hit a proposed change, and long
+/// ones a committed change.
 const DEATHS_MAX_US: [usize; 3] = [1_000, 5_000, 30_000];
 
-/// Threads that write.
+/// Number of writer threads.
 const WRITERS: usize = 3;
 
-/// Pause of each after a write.
+/// Pause of each writer after a write.
 const PAUSE: Duration = Duration::from_millis(3);
 
-/// Writes that are waited for after each change.
+/// Number of acknowledged writes to wait for after each change.
 const GOES_ON: u64 = 50;
 
-/// The version that the change was to be made on is not the one that is in force.
+/// The BadVersion error: the request's config version is not the current one.
 const BAD_VERSION: i32 = -103;
 
-/// A second address of this machine.
+/// A second loopback address, for address changes.
 const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-/// Which of a server's ports changes.
+/// The port of a server that a reconfiguration changes.
 #[derive(Debug, Clone, Copy)]
 enum Port {
     Client,
@@ -50,7 +50,7 @@ struct Matrix<'a> {
     progress: &'a Progress,
     settings: Settings,
     lab: &'a mut Lab,
-    /// Whether the leader dies in each step.
+    /// Whether the leader is killed in each step.
     loses: bool,
     members: Members,
     version: i64,

@@ -1,4 +1,4 @@
-//! Checks of a program that uses the servers, one after another.
+//! Runs a sequence of checks on an application that uses ZooKeeper, stopping at the first failure.
 
 use std::path::PathBuf;
 
@@ -8,16 +8,16 @@ use super::result::{TestResult, TestResults};
 use crate::peers::Kind;
 use crate::progress::Progress;
 
-/// A program with all that it uses.
+/// An application under test, together with its ZooKeeper servers.
 pub trait Program {
-    /// Its name.
+    /// The application's name in progress output.
     const NAME: &'static str;
 
     /// Ends it, and keeps the directories with its logs and those of the servers.
     fn keep(self) -> [PathBuf; 2];
 }
 
-/// A check: its name, which starts with its number, and what it does.
+/// A check's name, which starts with its sequence number, and its function.
 pub type Check<P> = (&'static str, fn(&mut P) -> Result<()>);
 
 /// Runs the checks of a program. The first that fails is the last that runs.

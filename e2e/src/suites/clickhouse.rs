@@ -1,4 +1,4 @@
-//! ClickHouse: two replicas of a table, which find each other and agree on its parts through the servers.
+//! Tests ClickHouse with two replicas of a table, which use ZooKeeper for discovery and to agree on the table's parts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,13 +20,13 @@ use crate::tools::package_root::PackageRoot;
 
 const PROGRAM: &str = "sbin/clickhouse-server";
 
-/// The path that `config.xml` names.
+/// The ZooKeeper root path configured in `config.xml`.
 const ROOT: &str = "/clickhouse";
 
-/// How long a query may take. One that makes a table waits for a new session after a fault.
+/// Query timeout. After a fault, a query that creates a table waits for a new session.
 const QUERY_LIMIT: Duration = Duration::from_secs(60);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 const CHECKS: [Check<ClickHouse>; 6] = [
@@ -66,7 +66,7 @@ const CHECKS: [Check<ClickHouse>; 6] = [
     ),
 ];
 
-/// The replicas and what they use.
+/// The ClickHouse replicas and their ZooKeeper servers.
 #[derive(Debug)]
 struct ClickHouse {
     replicas: [Replica; 2],

@@ -1,8 +1,8 @@
-//! The tests of Apache Curator's recipes, from its test jar, unmodified, and tests of ours for
-//! service discovery, whose own are in no jar.
+//! Runs the unmodified tests of Apache Curator's recipes from its test jar. Service discovery has tests written for
+//! this project, because Curator publishes no jar with its own.
 //!
-//! They start servers by curator-test, inside of the JVM; the classes in `suites/curator`, first in
-//! the class path, start the server under test instead, three for each one.
+//! The tests normally start in-process servers through curator-test. The classes in `suites/curator` come first on the
+//! class path, and start three servers under test in place of each one.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -22,32 +22,32 @@ use crate::shell;
 
 const RECIPES: &str = "curator-recipes-5.9.0-tests.jar";
 
-/// The tests of ours.
+/// The test class written for this project.
 const OWN: &str = "ServiceDiscoveryTest";
 
 const LIMIT: Duration = Duration::from_secs(3_000);
 
-/// A test that hangs counts as failed after this time, so that the others run.
+/// Per-test timeout, so that a hanging test fails and the others still run.
 const TEST_LIMIT: &str = "junit.jupiter.execution.timeout.testable.method.default=240 s";
 
 const BETWEEN: &str = "#";
 
-/// In how many parts the tests run at once: most of their time they wait for time-outs.
+/// Number of shards that run in parallel. The tests spend most of their time waiting for timeouts.
 const PARTS: usize = 4;
 
-/// The parts' ports are below the range that the kernel gives to outgoing connections.
+/// Start of the shards' port ranges, which are below the kernel's ephemeral range.
 const FIRST_PORT: usize = 12_000;
 const PART_PORTS: usize = 4_000;
 
-/// What makes an agent for the JVM of `Late.java`: a jar that only names the class.
+/// Manifest of the jar that loads `Late.java` as a Java agent. The jar only names the class.
 const AGENT: &str = "Premain-Class: Late\n";
 const AGENT_JAR: &str = "late.jar";
 
-/// What one JVM does.
+/// The share of the tests that one JVM runs.
 struct Part {
-    /// The console launcher's words for the tests.
+    /// JUnit console launcher arguments that select the tests.
     selected: Vec<String>,
-    /// Which methods pause, in the words of `Late.java`; with none, nothing is changed.
+    /// The `Late.java` argument that lists the methods to delay. `None` injects no delay.
     late: Option<String>,
 }
 

@@ -1,9 +1,8 @@
-//! The tests that fail by chance, whoever's server they run against, because they race against their
-//! own client.
+//! Lists third-party tests that are flaky against any server, because they race with their own client.
 //!
-//! No test is repeated. When one of these fails in the way that its entry describes, it has failed, and
-//! the report names its race. An entry names the methods of the client whose pause loses the race: so
-//! it can be seen on each server that the test fails in this way, and an entry that does not is an error.
+//! Tests are never retried. A listed test that fails in the described way still counts as failed, but the report names
+//! the race. Each entry names the client methods to delay in order to trigger the race, so the failure can be
+//! reproduced on either server. An entry that does not reproduce is an error.
 
 use anyhow::Result;
 
@@ -13,24 +12,23 @@ use super::{Suite, curator};
 use crate::peers::Kind;
 use crate::progress::Progress;
 
-/// How often the client pauses in vain before an entry counts as wrong: a machine with too much to
-/// do shifts other threads, too.
+/// Attempts to reproduce a race before its entry counts as wrong. An overloaded machine delays other threads, too.
 const LATE_TRIES: usize = 3;
 
-/// A test that fails by chance.
+/// A known flaky test, and the delay that reproduces its race.
 #[derive(Debug)]
 pub struct Flaky {
-    /// Its name in the report.
+    /// The test's name in the report.
     pub test: &'static str,
-    /// What it does that makes it fail, to be read after its name.
+    /// Description of the race, phrased to follow the test's name.
     pub why: &'static str,
-    /// Which methods pause for how long to lose the race: the argument of `Late.java`.
+    /// The `Late.java` argument that triggers the race: the methods to delay, and for how long.
     late: &'static str,
-    /// Whether this is how it fails then.
+    /// Returns whether a failure message matches this race.
     is_expected: fn(&str) -> bool,
 }
 
-/// All of them are Curator's.
+/// The known flaky tests, which are all from Curator.
 pub const FLAKY: [Flaky; 6] = [
     Flaky {
         test: "org.apache.curator.framework.recipes.cache.TestTreeCache#testKilledSession()",

@@ -1,12 +1,12 @@
-//! The tests of the Go client `github.com/go-zookeeper/zk`, from its module.
+//! Runs the tests of the Go client `github.com/go-zookeeper/zk` from its module.
 //!
-//! They start servers by `$ZOOKEEPER_BIN_PATH/zkServer.sh start-foreground zoo.cfg`, one or three,
-//! and `suites/go/zkServer.sh` passes that on to the server under test.
+//! The tests start one or three servers with `$ZOOKEEPER_BIN_PATH/zkServer.sh start-foreground zoo.cfg`.
+//! `suites/go/zkServer.sh` forwards that call to the server under test.
 //!
-//! The client reads the build date in the answer to `srvr` only as 3.5 and 3.6 write it
-//! (`10/08/2019`), and its tests wait for servers with that; so against any 3.9, Apache's too, none
-//! of its integration tests gets as far as its first request. In the copy that runs, the date may
-//! have the form of 3.9 (`2026-01-27`), too; everything else is as released.
+//! The client parses the build date in the `srvr` response only in the format of 3.5 and 3.6 (`10/08/2019`), and its
+//! tests use `srvr` to wait for servers. Against any 3.9 server, including Apache's, no integration test would reach
+//! its first request. The tested copy is therefore patched to also accept the 3.9 format (`2026-01-27`), and is
+//! otherwise unmodified.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,10 +25,11 @@ use crate::tools::go_compiler;
 
 const MODULE: &str = "github.com/go-zookeeper/zk@v1.0.4";
 
-/// Some tests wait out session time-outs and elections; all together take two to five minutes.
+/// Timeout for the whole suite. Some tests wait for session timeouts and elections; the suite takes two to five
+/// minutes.
 const LIMIT: Duration = Duration::from_secs(900);
 
-/// What is changed in the client's `flw.go`: the date of 3.9 beside the older one.
+/// Replacements in the client's `flw.go` that make it accept the 3.9 date format as well.
 const DATES: [(&str, &str); 2] = [
     (
         r"(\d\d/\d\d/\d\d\d\d \d\d:\d\d",

@@ -1,4 +1,4 @@
-//! HBase: a master and a region server, which find each other through the servers, and a client that finds both there.
+//! Tests HBase with a master, a region server and a client, which all discover each other through ZooKeeper.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -17,13 +17,13 @@ use crate::peers::{Kind, Process, ports};
 use crate::progress::Progress;
 use crate::{plain_http, shell};
 
-/// How long a request may take; the client gives up before (`hbase-site.xml`).
+/// Request timeout. The HBase client's own timeout in `hbase-site.xml` is shorter.
 const REQUEST_LIMIT: Duration = Duration::from_secs(120);
 
-/// How long the cluster may take to stop, after it was asked to.
+/// Timeout for the HBase cluster to shut down.
 const STOP_LIMIT: Duration = Duration::from_secs(120);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 const MASTER: &str = "org.apache.hadoop.hbase.master.HMaster";
@@ -65,7 +65,7 @@ const CHECKS: [Check<HBase>; 6] = [
     ),
 ];
 
-/// A cluster, its client and what they use.
+/// An HBase cluster, its client and its ZooKeeper servers.
 #[derive(Debug)]
 struct HBase {
     running: Option<Running>,

@@ -1,5 +1,5 @@
-//! Reads the XML that pytest and JUnit's console launcher write: test cases, and in each perhaps a
-//! failure, an error or a skip. Only as much of XML as these two use.
+//! Parses the JUnit XML reports of pytest and JUnit's console launcher. It supports only the XML subset that these two
+//! produce.
 
 use super::result::{TestResult, TestResults};
 

@@ -1,5 +1,5 @@
-//! Apache Kafka 3.9 in ZooKeeper mode: a broker on three servers starts, makes topics, takes
-//! messages and gives them back, and goes on when the leader of the servers is killed.
+//! Tests Apache Kafka 3.9 in ZooKeeper mode: a broker starts on three servers, creates topics, accepts and delivers
+//! messages, and survives the kill of the ZooKeeper leader.
 
 use std::fs;
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ use crate::peers::{Kind, Process, ports};
 use crate::progress::Progress;
 use crate::shell;
 
-/// How many messages are sent at a time.
+/// Number of messages produced in each check.
 const MESSAGES: &str = "1000";
 
 const CHECKS: [Check<Kafka>; 6] = [
@@ -43,7 +43,7 @@ const CHECKS: [Check<Kafka>; 6] = [
     }),
 ];
 
-/// A broker and the servers that it uses.
+/// A Kafka broker and its ZooKeeper servers.
 #[derive(Debug)]
 struct Kafka {
     broker: Option<Process>,

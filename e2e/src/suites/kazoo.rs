@@ -1,7 +1,7 @@
-//! The test suite of kazoo, the Python client, from its source package, unmodified.
+//! Runs the unmodified test suite of kazoo, the Python client, from its source package.
 //!
-//! It starts its cluster of three by `java .. QuorumPeerMain zoo.cfg`, with key stores of Java that it
-//! makes itself, and `suites/kazoo/java`, first in `PATH`, passes that on to the server under test.
+//! The suite starts three servers with `java .. QuorumPeerMain zoo.cfg`, using Java key stores that it generates.
+//! `suites/kazoo/java` comes first on the `PATH`, and forwards that call to the server under test.
 
 mod realm;
 
@@ -23,12 +23,12 @@ use crate::peers::{apache, ports};
 use crate::progress::Progress;
 use crate::{cache, shell};
 
-/// The release whose source package is run.
+/// The kazoo release whose tests are run.
 const RELEASE: &str = "kazoo-2.10.0";
 
 const LIMIT: Duration = Duration::from_secs(1_800);
 
-/// Ports that a cluster of kazoo's takes from its first one on.
+/// Number of consecutive ports that kazoo's test cluster uses.
 const CLUSTER_PORTS: u16 = 30;
 
 /// Runs the tests, or those with the names in `only`.

@@ -1,4 +1,4 @@
-//! Where a suite runs: a directory of its own, and the program that it starts as its server.
+//! Provides the temporary directory in which a suite runs, and the script that starts the server under test.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
@@ -16,13 +16,13 @@ use crate::progress::{Look, Progress};
 use crate::shell;
 use crate::tools::maven;
 
-/// Heap of a Java server: many live at once, and each holds little.
+/// Heap size of an Apache server. Many run at once, each with little data.
 const HEAP: &str = "-Xmx512m";
 
-/// The directory of a run, and what it stands for.
+/// The working directory of one suite run against one server implementation.
 #[derive(Debug)]
 pub struct Place {
-    /// Whose server is under test.
+    /// The server implementation under test.
     pub kind: Kind,
     directory: TempDir,
 }

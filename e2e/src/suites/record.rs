@@ -1,5 +1,5 @@
-//! What a suite said about Apache's servers, kept in the repository: so a run of ours alone can be
-//! held against it.
+//! Reads and writes the committed results of each suite against Apache ZooKeeper. They are the baseline for runs that
+//! test only Quorate.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,18 +1,18 @@
-//! One suite on both servers, side by side.
+//! Compares the results of one suite on Apache ZooKeeper and on Quorate.
 
 use super::result::{TestResult, TestResults, count};
 
-/// Longest reason in a table; some show whole lists.
+/// Maximum length of a failure message in a table. Some messages contain whole lists.
 const REASON_CHARS: usize = 200;
 
-/// The results about both servers.
+/// The results of one suite on both implementations.
 #[derive(Debug)]
 pub struct Comparison {
     /// The suite's name.
     pub suite: &'static str,
-    /// About Apache's servers.
+    /// The results on Apache ZooKeeper.
     pub apache: TestResults,
-    /// About ours.
+    /// The results on Quorate.
     pub quorate: TestResults,
 }
 

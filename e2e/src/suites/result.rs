@@ -1,15 +1,15 @@
-//! What one test said, and what all tests of a suite said.
+//! Result types for single tests and whole suites.
 
 use std::collections::BTreeMap;
 
-/// How a test ended.
+/// The outcome of one test.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TestResult {
-    /// It held.
+    /// The test passed.
     Passed,
-    /// It did not; the text is the first line of its reason.
+    /// The test failed. The text is the first line of its failure message.
     Failed(String),
-    /// It did not run, because it asks for something that is not here.
+    /// The test was skipped because a prerequisite is missing.
     Skipped(String),
 }
 
@@ -25,7 +25,7 @@ impl TestResult {
     }
 }
 
-/// The results of a suite, by the name of the test.
+/// The results of a suite, keyed by test name.
 pub type TestResults = BTreeMap<String, TestResult>;
 
 /// The names of the tests that failed.

@@ -1,4 +1,4 @@
-//! The three servers that a program uses, whose leader is killed while the program writes.
+//! Provides the three-server ensemble for an application test, and kills its leader while the application writes.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -12,22 +12,22 @@ use tempfile::TempDir;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Ensemble, Kind, Process, Settings, wait_for};
 
-/// How many writes are acknowledged before the leader is killed, and how many after there is another.
+/// Number of acknowledged writes before the leader is killed, and again after a new one is elected.
 const WRITES: usize = 50;
 
-/// How long all writes may take: the program may need a new session.
+/// Timeout for all writes. The application may have to establish a new session.
 const WRITES_LIMIT: Duration = Duration::from_secs(180);
 
-/// When a write that failed is followed by the next one.
+/// Delay before the next write after a failed one.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a program may take until it answers.
+/// Timeout for an application to start responding.
 const READY_LIMIT: Duration = Duration::from_secs(180);
 
-/// Time-out of the session that creates the program's root.
+/// Timeout of the session that creates the application's root znode.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The servers.
+/// The three-server ensemble that an application under test uses.
 #[derive(Debug)]
 pub struct Servers {
     ensemble: Ensemble,

@@ -1,5 +1,5 @@
-//! Solr: two nodes, which keep their collections' settings and states on the servers and elect the leader of each
-//! shard there.
+//! Tests Solr with two nodes, which use ZooKeeper to store collection configuration and state, and to elect shard
+//! leaders.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,16 +20,16 @@ use crate::peers::{Kind, Process, ports, wait_for};
 use crate::plain_http;
 use crate::progress::Progress;
 
-/// The path that Solr has to itself.
+/// Solr's chroot path in ZooKeeper.
 const ROOT: &str = "/solr";
 
-/// How long a request may take.
+/// Timeout for a request to Solr.
 const REQUEST_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long the replicas of a collection may take to synchronize.
+/// Timeout for the replicas of a collection to become active.
 const ACTIVE_LIMIT: Duration = Duration::from_secs(120);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 const CHECKS: [Check<Solr>; 6] = [

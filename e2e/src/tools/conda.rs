@@ -1,4 +1,4 @@
-//! Programs from conda-forge.
+//! Installs programs from conda-forge into the cache with micromamba.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,29 +8,29 @@ use anyhow::{Context, Result};
 
 use crate::{cache, shell};
 
-/// Written last, so that an interrupted installation is repeated.
+/// Marker file that is written last, so that an interrupted installation is repeated.
 const COMPLETE: &str = "complete";
 
-/// A program and its package.
+/// A program and the conda-forge package that provides it.
 #[derive(Debug, Clone, Copy)]
 pub struct Package {
     pub(super) program: &'static str,
     pub(super) spec: &'static str,
 }
 
-/// A server with the protocol of S3.
+/// MinIO, an S3-compatible server.
 pub const MINIO: Package = Package {
     program: "minio",
     spec: "minio-server=2025.01.20.14.49.07",
 };
 
-/// MinIO's client. Midnight Commander has the same name, so the `PATH` is no help.
+/// MinIO's client. An `mc` on the `PATH` cannot be used, because it may be Midnight Commander.
 pub const MINIO_CLIENT: Package = Package {
     program: "mc",
     spec: "minio-client=2025.08.13.08.35.41",
 };
 
-/// Node.js, with npm beside it.
+/// Node.js, including npm.
 pub const NODE: Package = Package {
     program: "node",
     spec: "nodejs=20",
@@ -42,13 +42,13 @@ pub const LYCHEE: Package = Package {
     spec: "lychee=0.23.0",
 };
 
-/// The generator of the book.
+/// mdBook, which builds the documentation site.
 pub const MDBOOK: Package = Package {
     program: "mdbook",
     spec: "mdbook=0.5.2",
 };
 
-/// A client of image registries.
+/// A command-line client for container registries.
 pub const CRANE: Package = Package {
     program: "crane",
     spec: "crane=0.21.6",

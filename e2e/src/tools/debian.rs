@@ -1,8 +1,7 @@
-//! What comes from Debian.
+//! Installs the required Debian packages.
 //!
-//! Plain tools are installed as packages. The packages that bring daemons are only unpacked into
-//! the cache: installing them would start a containerd and an etcd of the machine's own, and would
-//! push out the containerd of a Docker that is already there.
+//! Plain tools are installed normally. Packages that contain daemons are only unpacked into the cache: installing them
+//! would start a system-wide containerd and etcd, and would replace the containerd of an existing Docker.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,7 +14,7 @@ use crate::cache;
 use crate::progress::Progress;
 use crate::shell;
 
-/// A program that must be there, and the package that brings it.
+/// Required programs, each with the package that provides it.
 const INSTALLED: [(&str, &str); 11] = [
     ("conntrack", "conntrack"),
     ("ethtool", "ethtool"),
@@ -30,7 +29,7 @@ const INSTALLED: [(&str, &str); 11] = [
     ("tar", "tar"),
 ];
 
-/// The library that the unpacked runc links, which comes as a package without a program.
+/// The shared library that the unpacked runc links against, and its package.
 const LIBRARY: (&str, &str) = ("libseccomp.so.2", "libseccomp2");
 
 const UNPACKED: [&str; 4] = [
@@ -40,22 +39,22 @@ const UNPACKED: [&str; 4] = [
     "runc",
 ];
 
-/// Brings Prometheus and promtool.
+/// The package that provides Prometheus and promtool.
 const PROMETHEUS: &str = "prometheus";
 
-/// How long apt may take, on a slow line.
+/// Timeout for apt, long enough for a slow network.
 const APT_LIMIT: Duration = Duration::from_secs(900);
 
-/// The programs from unpacked packages.
+/// Paths of the programs from the unpacked Debian packages.
 #[derive(Debug, Clone)]
 pub struct Unpacked {
-    /// containerd itself; its shim lies beside it.
+    /// The containerd daemon. Its shim is in the same directory.
     pub containerd: PathBuf,
-    /// containerd's own client.
+    /// containerd's command-line client.
     pub ctr: PathBuf,
     /// The OCI runtime.
     pub runc: PathBuf,
-    /// The store under the API server.
+    /// etcd, the API server's data store.
     pub etcd: PathBuf,
     /// The directory with the CNI plugins.
     pub cni: PathBuf,

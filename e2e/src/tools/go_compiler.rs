@@ -1,8 +1,7 @@
-//! Finds a Go compiler that can build Kubernetes, or gets one; and compiles our Go programs.
+//! Finds or downloads a Go compiler that can build Kubernetes, and compiles the harness's Go programs.
 //!
-//! Debian 12 has Go 1.19, which is too old; but Go's own releases are also modules of the module
-//! proxy, so that the old compiler can download the new one as it downloads any module. That is
-//! what newer compilers do by themselves.
+//! Debian 12 has Go 1.19, which is too old. Go toolchains are also published as modules, so the old compiler can
+//! download a new one from the module proxy. Newer compilers do this automatically.
 
 use std::env;
 use std::fs;
@@ -19,10 +18,10 @@ use crate::cache;
 use crate::progress::Progress;
 use crate::shell;
 
-/// The oldest compiler that the modules of `e2e` accept, but for newer versions of Kubernetes.
+/// Minimum Go version for the modules in `e2e`. Newer Kubernetes versions need a later one.
 const OLDEST: (u32, u32) = (1, 24);
 
-/// The release to download where there is none.
+/// The Go release to download if no suitable compiler is installed.
 const RELEASE: &str = "1.24.13";
 
 const INSTALL_LIMIT: Duration = Duration::from_secs(900);

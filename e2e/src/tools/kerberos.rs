@@ -1,4 +1,4 @@
-//! The KDC of MIT's.
+//! Locates or unpacks the MIT Kerberos programs.
 
 use std::process::Command;
 
@@ -6,13 +6,13 @@ use anyhow::Result;
 
 use super::package_root::PackageRoot;
 
-/// What has the KDC, its `kadmin.local`, and what its users need.
+/// The Debian packages with the KDC, `kadmin.local` and the client tools.
 const PACKAGES: [&str; 3] = ["krb5-kdc", "krb5-admin-server", "krb5-user"];
 
-/// One program of each.
+/// One program from each package, used to detect an existing installation.
 const PROGRAMS: [&str; 3] = ["sbin/krb5kdc", "sbin/kadmin.local", "bin/kinit"];
 
-/// The programs.
+/// The installed or unpacked MIT Kerberos programs.
 #[derive(Debug, Clone)]
 pub struct Kerberos {
     root: PackageRoot,

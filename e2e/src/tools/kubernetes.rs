@@ -1,10 +1,10 @@
-//! The programs of the test cluster: Kubernetes, CoreDNS and the pause image.
+//! Installs or builds the programs of the test cluster: Kubernetes, CoreDNS and the pause image.
 //!
 //! Kubernetes and CoreDNS come prebuilt from conda-forge. Without micromamba, or for a version that conda-forge lacks,
 //! the Go modules in `e2e/kubernetes` are compiled.
 //!
-//! The sources are part of this binary, so that it works from anywhere, and the directory of a
-//! built program is named by their digest, so that a change leads to a new build by itself.
+//! The Go sources are embedded in this binary, so it works from any directory. Each build directory is named after the
+//! hash of its sources, so a source change triggers a rebuild.
 
 use std::env;
 use std::fs;
@@ -23,13 +23,13 @@ use crate::shell;
 use crate::tools::conda::{self, Package};
 use crate::tools::{bin_directory, go_compiler};
 
-/// Names the version of Kubernetes that clusters get, such as `1.32`.
+/// Environment variable that selects the cluster's Kubernetes version, such as `1.32`.
 const CHOICE: &str = "QUORATE_KUBERNETES";
 
-/// The name of the pod sandbox's image.
+/// Image reference of the pod sandbox (pause) container.
 pub const PAUSE_IMAGE: &str = "quorate.invalid/pause:1";
 
-/// The names that the multi-call binary answers to.
+/// The component names under which the multi-call binary can be invoked.
 const COMPONENTS: [&str; 5] = [
     "kube-apiserver",
     "kube-controller-manager",
@@ -38,10 +38,10 @@ const COMPONENTS: [&str; 5] = [
     "kubelet",
 ];
 
-/// Twice what one core needs for the largest program, cold.
+/// Build timeout: twice what a cold build of the largest program takes on one core.
 const BUILD_LIMIT: Duration = Duration::from_secs(50 * 60);
 
-/// One Go module: its name, which is the program's too, and its files.
+/// A Go module to build: its name, which is also the program's name, and its files.
 #[derive(Debug, Clone, Copy)]
 struct Module {
     name: &'static str,
@@ -55,10 +55,10 @@ macro_rules! source {
     };
 }
 
-/// A version of Kubernetes that a cluster can have.
+/// A Kubernetes version that the test cluster supports.
 #[derive(Debug, Clone, Copy)]
 pub struct Release {
-    /// What people call it.
+    /// The short version name, such as `1.32`.
     pub name: &'static str,
     /// The version that compiled components report: the one in the module's `go.mod`.
     version: &'static str,

@@ -1,4 +1,4 @@
-//! Jars by package name, through Maven.
+//! Downloads Java dependencies with Maven.
 
 use std::path::Path;
 use std::process::Command;

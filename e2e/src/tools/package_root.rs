@@ -1,5 +1,5 @@
-//! Debian's daemons without their installation, which would start them: packages, and those that they need and the
-//! machine lacks, are only unpacked into the cache.
+//! Unpacks Debian daemon packages and their missing dependencies into the cache. Installing them would start the
+//! daemons.
 
 use std::env;
 use std::fs;
@@ -10,13 +10,13 @@ use anyhow::{Context, Result};
 
 use crate::{cache, shell};
 
-/// Written last, so that an interrupted download is done again.
+/// Marker file that is written last, so that an interrupted download is repeated.
 const COMPLETE: &str = "complete";
 
-/// Where the programs of some packages are.
+/// The location of the programs of a set of Debian packages.
 #[derive(Debug, Clone)]
 pub struct PackageRoot {
-    /// What stands for `/`; `None`: they are installed.
+    /// The directory that the packages were unpacked into, or `None` if they are installed system-wide.
     root: Option<PathBuf>,
 }
 

@@ -1,22 +1,22 @@
-//! When which server was down: its own clients may lose their connections then, nobody else may.
+//! Records when each server was down. Only that server's own clients may be disconnected during that time.
 
 use crate::lab::programs::now_ms;
 
-/// How much later a client may tell that its server is gone, ms.
+/// Maximum delay, in milliseconds, before a client reports a disconnect.
 const LATE_MS: u64 = 1_000;
 
 /// A connection that a client lost.
 #[derive(Debug, Clone)]
 pub(crate) struct Loss {
-    /// When, in ms since 1970.
+    /// Unix time of the disconnect, in milliseconds.
     pub(crate) at_ms: u64,
     /// The id of the server.
     pub(crate) server: u8,
-    /// Who tells, and what.
+    /// A description of the client and the error that it reported.
     pub(crate) what: String,
 }
 
-/// Which servers were down, from when to when.
+/// The intervals during which servers were down.
 #[derive(Debug, Default)]
 pub(crate) struct Away {
     windows: Vec<(u8, u64, u64)>,

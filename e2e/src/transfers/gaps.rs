@@ -1,4 +1,4 @@
-//! The gaps between successful writes around a change of leaders.
+//! Measures the gaps between successful writes around each leader change.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use super::session::Ledger;
 use super::{Change, What};
 use crate::progress::Progress;
 
-/// A gap that ends later than this after a change is not of its making.
+/// A write gap that began more than this long before a leader change is not attributed to that change.
 const AFTER: Duration = Duration::from_secs(10);
 
 /// Prints, of each kind of change, the gaps of all writers: of each the longest around each change.

@@ -1,4 +1,4 @@
-//! One session: writes its own node, or watches the node of the writer before it.
+//! One session of the leader change test. It either writes its own znode, or watches the znode of the preceding writer.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,35 +13,35 @@ use crate::lab::programs::now_ms;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Failure};
 
-/// Session time-out, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Pause between two turns.
+/// Pause between two iterations of a session's loop.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// How long an event may take after the change.
+/// Maximum delay from a write to its watch event.
 const EVENT_MAX: Duration = Duration::from_secs(15);
 
-/// What a session saw.
+/// The observations of one session.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    /// When each write succeeded, and on which server.
+    /// The time and server id of each successful write.
     pub(crate) writes: Vec<(Instant, u8)>,
-    /// Connections that it lost.
+    /// The session's lost connections.
     pub(crate) losses: Vec<Loss>,
-    /// What it should not have noticed.
+    /// Descriptions of the violations that the session observed.
     pub(crate) problems: Vec<String>,
 }
 
-/// The session.
+/// A test session that either writes or watches one znode.
 pub(crate) struct Session {
     index: usize,
     shared: Arc<Shared>,
-    /// Position of its server.
+    /// Index of the session's server in the address list.
     at: usize,
     client: Client,
     path: String,
-    /// Version of its node; `None` after a connection was lost.
+    /// Last known version of the session's znode, or `None` after a lost connection.
     version: Option<i32>,
     ledger: Ledger,
 }

@@ -1,30 +1,30 @@
-//! What was heard from one of the two sets of servers, so that it can be compared and printed.
+//! The transcript of everything received from one side of the twin test, in a form that can be compared and printed.
 
 use std::collections::BTreeSet;
 
 use super::reply::{self, Field, Value};
 use super::request::{Request, op};
 
-/// What was heard on one connection.
+/// One response or event observed on a connection.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
-    /// The answer to the connect request.
+    /// The connect response.
     Greeting(Vec<Field>),
     /// The reply to an operation.
     Reply(i32, Vec<Field>),
     /// A watch event.
     Event(Vec<Field>),
-    /// A frame that answers nothing.
+    /// A frame that matches no request.
     Stray(Vec<u8>),
-    /// The server closed, after these bytes.
+    /// The server closed the connection after these bytes.
     Closed(Vec<u8>),
-    /// Nothing came in time.
+    /// Nothing arrived before the timeout.
     Silence,
     /// The last transaction that the server has applied.
     Applied(Value),
-    /// Plain text.
+    /// A plain-text response.
     Text(Vec<u8>),
-    /// The change that was waited for is there.
+    /// The awaited state change has occurred.
     Reached,
 }
 
@@ -51,7 +51,7 @@ impl Item {
     }
 }
 
-/// What was heard, and on which connection.
+/// A sequence of transcript entries, each with its connection number.
 pub type Heards = Vec<(u8, Item)>;
 
 /// The nodes of a closed session go in no certain order: its events are sorted. Those of any other

@@ -1,4 +1,4 @@
-//! The twin test as a command: the scenarios, then scripts from a seed.
+//! The `twin` subcommand: runs the scenarios, or random scripts generated from a seed.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -13,33 +13,33 @@ use crate::lab::random::Random;
 use crate::peers::{Kind, Settings};
 use crate::progress::Progress;
 
-/// How often the rate is reported.
+/// Interval between reports of the request rate.
 const TELL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What to do.
+/// Parameters of a twin test with random scripts.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Which servers are compared.
+    /// The two server implementations to compare.
     pub kinds: [Kind; 2],
-    /// Sizes of ensembles for scripts from the seed.
+    /// The ensemble sizes to test.
     pub servers: Vec<usize>,
-    /// How many requests, for all sizes together.
+    /// Total number of requests across all ensemble sizes.
     pub requests: usize,
-    /// Maximum duration in minutes.
+    /// Maximum duration of the run.
     pub limit: Duration,
-    /// Decides the scripts.
+    /// Random seed for the scripts.
     pub seed: u64,
     /// Number of differences after which to stop.
     pub differences: usize,
 }
 
-/// What the command takes.
+/// Command-line options of the twin test.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The servers to compare with.
+    /// The reference server implementation.
     #[arg(long, value_enum, default_value = "apache")]
     left: Kind,
-    /// The servers to compare.
+    /// The server implementation under test.
     #[arg(long, value_enum, default_value = "quorate")]
     right: Kind,
     /// Run the scenarios whose names contain this text, instead of random scripts.

@@ -1,4 +1,4 @@
-//! A connection of raw bytes.
+//! A raw TCP or TLS connection that sends arbitrary bytes and reads length-prefixed frames.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -8,23 +8,23 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-/// How long opening may take.
+/// Connect timeout.
 const OPEN_LIMIT: Duration = Duration::from_secs(5);
 
-/// The longest frame that is believed; a server's replies are not limited, but these tests are.
+/// Maximum accepted frame length. Servers do not limit their replies, but these tests stay below this size.
 const FRAME_LEN_MAX: usize = 64 << 20;
 
-/// How much is read at once.
+/// Number of bytes requested in each socket read.
 const CHUNK: usize = 64 << 10;
 
-/// What came.
+/// The result of waiting for a frame.
 #[derive(Debug)]
 pub enum Heard {
     /// A whole frame.
     Frame(Vec<u8>),
-    /// The server closed; these bytes of no whole frame were left.
+    /// The server closed the connection, leaving these bytes of an incomplete frame.
     Closed(Vec<u8>),
-    /// Nothing within the limit.
+    /// Nothing arrived before the timeout.
     Silence,
 }
 
@@ -57,10 +57,10 @@ impl Stream {
     }
 }
 
-/// A connection.
+/// A raw connection to a server, with its receive buffer.
 #[derive(Debug)]
 pub struct Link {
-    /// `None`: the server refused us so soon that we never saw it open.
+    /// `None` if the server rejected the connection before it was fully established.
     stream: Option<Stream>,
     buffer: Vec<u8>,
     start: usize,

@@ -1,4 +1,4 @@
-//! The client's half of a DIGEST-MD5 negotiation (RFC 2831).
+//! The client side of a DIGEST-MD5 SASL negotiation (RFC 2831).
 
 use md5::{Digest, Md5};
 
@@ -8,12 +8,12 @@ const CNONCE: &str = "c2l4dGVlbiBieXRlcyE=";
 const COUNT: &str = "00000001";
 const URI: &str = "zookeeper/zk-sasl-md5";
 
-/// What goes to the server, and what it must say then.
+/// The client's response to a DIGEST-MD5 challenge, and the reply expected from the server.
 #[derive(Debug)]
 pub struct Answer {
-    /// The second token.
+    /// The digest response that the client sends.
     pub token: Vec<u8>,
-    /// The third token, which the server sends.
+    /// The `rspauth` token that the server must return.
     pub proof: String,
 }
 

@@ -1,8 +1,8 @@
-//! One function for each operation, with its arguments in the order of the wire.
+//! Request constructors, one per ZooKeeper operation, with their arguments in wire order.
 
 use super::request::{Acls, Data, Field, Paths, Request, Text, op};
 
-/// Everybody may do everything.
+/// The open ACL, which grants all permissions to everyone.
 pub const OPEN: &str = "31 world:anyone";
 
 macro_rules! on_a_path_with_watch {

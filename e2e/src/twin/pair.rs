@@ -1,4 +1,4 @@
-//! Two sets of servers with the same configuration, and a script that runs on both.
+//! Runs a script against two identically configured sets of servers, and compares their responses.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,19 +14,19 @@ use super::script::{Line, Place, Step};
 use super::side::Side;
 use crate::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 
-/// How long servers may take to see that they are alone.
+/// Timeout for a server to detect that it has lost its quorum.
 const CUT_LIMIT: Duration = Duration::from_secs(60);
 
-/// Where the two sets answered differently.
+/// A step at which the two sets of servers responded differently.
 #[derive(Debug)]
 pub struct Difference {
-    /// Which step, from 0.
+    /// Index of the step, starting at 0.
     pub at: usize,
-    /// What was heard on both sides, printed.
+    /// The formatted responses of both sides.
     pub text: String,
 }
 
-/// Two sets of servers.
+/// The two sets of servers that the twin test compares.
 #[derive(Debug)]
 pub struct Pair {
     kinds: [Kind; 2],

@@ -1,25 +1,25 @@
-//! Scripts from a seed: all operations, paths good and bad from a small pool so that they collide,
-//! ACLs, flags, versions, watches, several sessions, bursts, reconnects.
+//! Generates random scripts from a seed. They cover all operations, ACLs, flags, versions, watches, multiple sessions,
+//! request bursts and reconnects. Valid and invalid paths come from a small pool, so that they collide.
 //!
-//! Left out is what has no single right answer on Apache's side: whatever kills or wedges it
-//! (`docs/differences.md`), what depends on timing, and credentials or closing requests in the
-//! middle of a burst, whose replies may overtake others there.
+//! The generator omits cases that have no single correct result on Apache: requests that crash or hang it
+//! (`docs/differences.md`), timing-dependent behavior, and auth or close requests in the middle of a burst, whose
+//! replies can overtake others.
 
 use super::ops;
 use super::request::{Field, Request, Text, op};
 use super::script::{Hello, Place, Session, Step};
 use crate::lab::random::Random;
 
-/// Steps of one script.
+/// Number of steps per script.
 const STEPS: usize = 60;
 
-/// Most requests in one burst.
+/// Maximum number of requests in one burst.
 const BURST_MAX: usize = 48;
 
-/// Connections of one script.
+/// Number of connections per script.
 const CONNS: u8 = 4;
 
-/// A connection that only comes and goes.
+/// Connection number of an additional short-lived connection.
 const GUEST: u8 = 8;
 
 const GOOD_PATHS: [&str; 18] = [
@@ -152,7 +152,7 @@ fn leaves_to_chance(request: &Request) -> bool {
     request.op == op::SET_ACL || request.fields.iter().any(falls)
 }
 
-/// Makes scripts.
+/// Generates random scripts.
 #[derive(Debug)]
 pub struct Maker {
     random: Random,

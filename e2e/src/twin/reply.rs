@@ -1,43 +1,43 @@
-//! Takes replies and events apart into fields, with what cannot be equal on two servers put into
-//! other words: time stamps, session ids, passwords, ports, and the order of unordered lists.
+//! Decodes replies and events into fields, and normalizes the values that cannot be equal on two servers: timestamps,
+//! session ids, passwords, ports and the order of unordered lists.
 //!
-//! Every byte ends up in some field; what does not decode is kept as it is.
+//! Every byte ends up in a field. Bytes that cannot be decoded are kept unchanged.
 
 use std::collections::HashMap;
 use std::fmt;
 
 use super::request::op;
 
-/// A field's value.
+/// The normalized value of a reply field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Value {
-    /// A number as it is.
+    /// A number that is compared unchanged.
     Number(i64),
-    /// A transaction id, counted from where the script began.
+    /// A zxid, relative to the start of the script.
     Zxid(i64),
-    /// What stands for a time, a session or a password.
+    /// A placeholder for a timestamp, session id or password.
     Mapped(String),
     /// A buffer or string; `None` is null.
     Bytes(Option<Vec<u8>>),
-    /// A list of such.
+    /// A list of buffers or strings; `None` is null.
     List(Option<Vec<Vec<u8>>>),
-    /// Bytes that were not understood.
+    /// Trailing bytes that could not be decoded.
     Rest(Vec<u8>),
 }
 
 /// A named value.
 pub type Field = (&'static str, Value);
 
-/// What is known of one set of servers, to put its answers into words that hold for both.
+/// The state needed to normalize the responses of one set of servers, so that both sides can be compared.
 #[derive(Debug, Default)]
 pub struct Known {
-    /// What transaction ids are counted from.
+    /// The zxid at the start of the script, to which all other zxids are relative.
     pub base: i64,
-    /// The earliest time that a time stamp may have, in milliseconds.
+    /// The earliest valid timestamp, in milliseconds.
     earliest: i64,
     sessions: Vec<i64>,
     times: HashMap<i64, i64>,
-    /// Texts with ports, and what stands for them.
+    /// Strings that contain ports, and their placeholders.
     ports: Vec<(String, String)>,
 }
 

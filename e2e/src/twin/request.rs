@@ -1,9 +1,8 @@
-//! Requests as lists of fields, so that wrong ones can be made as well as right ones.
+//! Represents requests as lists of fields, so that tests can build malformed requests as easily as valid ones.
 //!
-//! Source: `docs/differences.md` names what is compared; the layouts are those of Apache's
-//! `zookeeper.jute`.
+//! The layouts follow Apache's `zookeeper.jute`. `docs/differences.md` lists what is compared.
 
-/// The numbers of the operations.
+/// ZooKeeper's operation codes.
 #[allow(missing_docs, reason = "each is the name of Apache's operation")]
 pub mod op {
     pub const NOTIFICATION: i32 = 0;
@@ -57,7 +56,7 @@ pub enum Field {
     Long(i64),
     /// A boolean.
     Bool(bool),
-    /// A string; `@` stands for the prefix of the script's own nodes.
+    /// A string. `@` stands for the path prefix of the script's znodes.
     Text(Text),
     /// A buffer.
     Data(Data),
@@ -65,7 +64,7 @@ pub enum Field {
     Acl(Acls),
     /// A list of strings.
     Paths(Paths),
-    /// A transaction id, counted from where the script began.
+    /// A zxid, relative to the start of the script.
     Zxid(i64),
     /// Operations of a multi, with their headers and the end marker.
     Ops(Vec<Request>),

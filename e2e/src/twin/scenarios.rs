@@ -15,38 +15,38 @@ use super::text;
 use crate::docs::root;
 use crate::peers::Settings;
 
-/// Where the files are, from the root of the checkout.
+/// Directory of the scenario files, relative to the repository root.
 pub const DIRECTORY: &str = "e2e/twin";
 
-/// Servers with a configuration, and what to do with them.
+/// A server configuration, and the scenarios that run against it.
 #[derive(Debug)]
 pub struct Setup {
-    /// What scenarios call it.
+    /// The name by which scenarios refer to this setup.
     pub name: String,
-    /// How many servers.
+    /// Number of servers.
     pub servers: usize,
-    /// Their configuration.
+    /// The configuration of the servers.
     pub settings: Settings,
-    /// The snapshot that its servers find, if any.
+    /// A snapshot to place in each data directory before startup.
     pub snapshot: Option<Vec<u8>>,
-    /// The scripts, in the order of the files and within them.
+    /// The scenarios of this setup, ordered by file and by position in the file.
     pub scenarios: Vec<Scenario>,
 }
 
-/// A script with a name.
+/// A named script.
 #[derive(Debug, Clone)]
 pub struct Scenario {
-    /// What it shows.
+    /// The name, which describes the behavior under test.
     pub name: String,
-    /// What to do.
+    /// The steps of the script.
     pub lines: Vec<Line>,
 }
 
-/// What the files have said so far.
+/// The setups and scenarios parsed so far.
 #[derive(Debug, Default)]
 struct Found {
     setups: Vec<Setup>,
-    /// Each with the names of its setups.
+    /// Each scenario, with the names of the setups that it runs on.
     scenarios: Vec<(String, Scenario)>,
 }
 

@@ -1,50 +1,50 @@
-//! What is done to a set of servers, step by step.
+//! Defines the steps of a twin test script.
 
 use super::request::Request;
 
-/// Which server a connection goes to; a server alone is all of them.
+/// The server that a connection targets. All variants refer to the same server if it is standalone.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Place {
-    /// The one that leads.
+    /// The leader.
     #[default]
     Leader,
-    /// The follower with the lowest number.
+    /// The follower with the lowest id.
     Follower,
-    /// The follower with the highest number.
+    /// The follower with the highest id.
     OtherFollower,
 }
 
-/// Whose session a connection asks for.
+/// The session that a connect request asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Session {
-    /// A new one.
+    /// A new session.
     New,
-    /// The one that was opened last under this number, with its password.
+    /// The session last opened under this connection number, with its password.
     Of(u8),
-    /// The one that was opened last under this number, with another password.
+    /// The session last opened under this connection number, with a wrong password.
     Forged(u8),
-    /// One that nobody opened.
+    /// A session id that was never created.
     Stranger(i64),
 }
 
-/// A connect request.
+/// The parameters of a connect request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     /// The protocol version.
     pub version: i32,
-    /// The last transaction seen, counted from where the script began; `None` is 0.
+    /// The last zxid seen, relative to the start of the script. `None` sends 0.
     pub seen: Option<i64>,
-    /// The wanted time-out in milliseconds.
+    /// The requested session timeout in milliseconds.
     pub timeout: i32,
-    /// Which session.
+    /// The session to create or resume.
     pub session: Session,
     /// The password's length for a new session; `None` is null.
     pub password: Option<usize>,
-    /// The byte at the end, which old clients leave out.
+    /// The trailing `readOnly` flag. `None` omits it, as old clients do.
     pub read_only: Option<bool>,
-    /// How many bytes are sent, when not all.
+    /// If set, the request is truncated to this many bytes.
     pub cut: Option<usize>,
-    /// With TLS: the name of the certificate that is shown, empty for none.
+    /// If set, connects with TLS and presents the certificate of this name. An empty name presents none.
     pub tls: Option<String>,
 }
 
@@ -63,41 +63,41 @@ impl Default for Hello {
     }
 }
 
-/// One thing to do.
+/// One step of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Connect and ask for a session, which is kept under the connection's number.
+    /// Connects and requests a session, which is stored under the connection's number.
     Open(u8, Place, Hello),
-    /// Connect and say nothing.
+    /// Opens a TCP connection without sending anything.
     Tcp(u8, Place),
-    /// Send requests in one go and wait until all are answered.
+    /// Sends requests in one burst, and waits for all replies.
     Send(u8, Vec<Request>),
-    /// Send bytes as they are.
+    /// Sends raw bytes.
     Raw(u8, Vec<u8>),
     /// Close the connection without closing the session.
     Drop(u8),
-    /// Ask a four-letter word on a connection of its own.
+    /// Sends a four-letter word on a separate connection.
     Word(Place, Vec<u8>),
-    /// Ask again and again until this error is the answer; only that the answer came is compared.
+    /// Repeats a request until it returns this error code. The individual replies are not compared.
     Until(u8, Request, i32),
-    /// Negotiate by DIGEST-MD5.
+    /// Authenticates with DIGEST-MD5.
     Login(u8, Login),
-    /// Let time pass, in milliseconds.
+    /// Waits for this many milliseconds.
     Pause(u64),
-    /// End all servers but the lowest-numbered follower, and wait until it serves reads alone.
+    /// Stops all servers except the follower with the lowest id, and waits until it serves in read-only mode.
     LoseQuorum,
 }
 
-/// A negotiation by DIGEST-MD5, right or wrong.
+/// The parameters of a valid or invalid DIGEST-MD5 negotiation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
     /// Name of the user.
     pub user: String,
-    /// With which password.
+    /// The user's password.
     pub password: String,
-    /// Another realm than the one that was offered.
+    /// Overrides the realm that the server offered.
     pub realm: Option<String>,
-    /// Another service than `zookeeper/zk-sasl-md5`.
+    /// Overrides the digest URI `zookeeper/zk-sasl-md5`.
     pub uri: Option<String>,
 }
 
@@ -120,21 +120,21 @@ impl Step {
     }
 }
 
-/// A step, and how the two servers are meant to differ in it.
+/// A script step, with the intentional difference that it expects, if any.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// What to do.
+    /// The step to execute.
     pub step: Step,
-    /// How the answers differ on purpose.
+    /// The intentional difference between the two responses.
     pub differs: Option<Differs>,
 }
 
-/// A difference on purpose; see `docs/differences.md`.
+/// An intentional difference from Apache; see `docs/differences.md`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Differs {
-    /// What Apache's answers contain, as they are printed.
+    /// Text that Apache's formatted responses must contain.
     pub apache: String,
-    /// What ours contain.
+    /// Text that Quorate's formatted responses must contain.
     pub quorate: String,
 }
 

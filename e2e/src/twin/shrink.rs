@@ -1,5 +1,4 @@
-//! Cuts a script that shows a difference down to the steps that matter, by leaving out more and
-//! more of it as long as some difference stays.
+//! Minimizes a script that shows a difference, by removing steps and requests as long as some difference remains.
 
 use std::time::{Duration, Instant};
 
@@ -8,15 +7,15 @@ use anyhow::Result;
 use super::pair::{Difference, Pair};
 use super::script::{Line, Step};
 
-/// How long to go on.
+/// Time limit for minimizing one script.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A script and the difference that it shows.
+/// A minimized script and the difference that it shows.
 #[derive(Debug)]
 pub struct Found {
-    /// What to do.
+    /// The remaining steps.
     pub steps: Vec<Step>,
-    /// What comes of it.
+    /// The difference that the steps produce.
     pub difference: Difference,
 }
 
@@ -56,13 +55,13 @@ pub fn shrink(pair: &mut Pair, mut steps: Vec<Step>) -> Result<Option<Found>> {
     }
 }
 
-/// The parts that a script has, and how to put some of them together.
+/// A script split into removable parts, with a function that reassembles a subset of them.
 struct Parts {
     count: usize,
     join: Box<Join>,
 }
 
-/// Puts the parts together that the filter keeps.
+/// Builds a script from the parts whose index passes the filter.
 type Join = dyn Fn(&dyn Fn(usize) -> bool) -> Vec<Step>;
 
 fn split_steps(steps: &[Step]) -> Parts {

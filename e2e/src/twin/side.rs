@@ -1,10 +1,9 @@
-//! One of the two sets of servers: does the steps of a script and tells what was answered.
+//! One side of the twin test: executes script steps on a set of servers, and records the responses.
 //!
-//! Behind every burst goes a ping, whose reply says that everything before it was answered; so no
-//! answer has to be counted or waited for by time. The other connections get one too, for their
-//! events. In an ensemble a sync goes before that one, and it is asked again until it tells the
-//! newest transaction that any server reported: another server may be behind, and so may be the
-//! leader, whose sync waits for nothing.
+//! Each burst is followed by a ping that acts as a fence: its reply proves that all earlier requests were answered, so
+//! the test needs neither reply counts nor sleeps. The other connections get a ping as well, to flush their watch
+//! events. In an ensemble, a sync precedes that ping and is repeated until it reports the newest zxid that any server
+//! has reported. This is needed because another server may lag, and so may the leader, whose sync does not wait.
 
 mod greetings;
 
@@ -23,25 +22,25 @@ use super::script::{Hello, Place, Session, Step};
 use super::tls;
 use crate::peers::four_letter;
 
-/// How long an answer may take.
+/// Timeout for one response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(12);
 
-/// How long a server that may close is listened to before it counts as one that does not.
+/// Time to wait for a possible close before the connection counts as still open.
 const CLOSE_LIMIT: Duration = Duration::from_millis(250);
 
-/// How long a change that comes by itself may take.
+/// Timeout of an `Until` step.
 const UNTIL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Between two questions of an `Until`.
+/// Polling interval of an `Until` step.
 const UNTIL_PAUSE: Duration = Duration::from_millis(20);
 
-/// How long what `srvr` tells must stay the same.
+/// Time for which the `srvr` output must stay unchanged to count as stable.
 const STANDS: Duration = Duration::from_millis(300);
 
-/// Bytes of a connect response, without and with the byte at its end.
+/// Lengths of a connect response, without and with the trailing `readOnly` flag.
 const GREETING_LENGTHS: [usize; 2] = [36, 37];
 
-/// The pings and syncs that this file adds. They are no operations: nothing else has them.
+/// Markers for the fence pings and syncs that this module inserts. No real operation uses these values.
 const FENCE: i32 = i32::MAX;
 const FENCE_SYNC: i32 = i32::MAX - 1;
 const UNTIL_XID: i32 = 0x7fff_fff1;
@@ -62,7 +61,7 @@ struct Kept {
     place: Place,
 }
 
-/// One set of servers.
+/// One of the two sets of servers in the twin test, with its connections and sessions.
 #[derive(Debug)]
 pub struct Side {
     addresses: BTreeMap<Place, SocketAddr>,

@@ -1,5 +1,5 @@
-//! Scripts as text, in both directions: a script that is printed can be pasted into a scenario.
-//! `docs/scenarios.md` has the syntax.
+//! Parses and prints the text format of scripts. A printed script can be pasted into a scenario. `docs/scenarios.md`
+//! describes the syntax.
 
 mod arguments;
 mod requests;

@@ -1,4 +1,4 @@
-//! The client's side of TLS: certificates by name, from the files beside the scenarios.
+//! Builds the TLS client configurations of the twin test from the certificate files in `e2e/twin/tls`.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
-//! The chart of one ensemble without a cluster: lint, renders that are kept in
-//! `charts/quorate-ensemble/tests/renders`, and values that Helm must refuse. `QUORATE_BLESS=1` writes the
-//! renders anew; read them before they are committed.
+//! Tests the ensemble chart without a cluster: lint, golden renders in `charts/quorate-ensemble/tests/renders`, and
+//! values that Helm must reject. `QUORATE_BLESS=1` regenerates the renders; review them before committing.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -11,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::helm::{chart, helm};
 
-/// What begins the first line of values that are to be refused; the rest is what Helm has to say.
+/// Prefix of the first line of an invalid values file. The rest of the line is the expected Helm error.
 const SAYS: &str = "# says: ";
 
 const CHART: &str = "quorate-ensemble";

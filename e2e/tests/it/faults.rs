@@ -1,4 +1,4 @@
-//! Servers treated badly.
+//! Fault injection tests: malformed input, kills, disk faults, resource exhaustion and overload.
 
 mod abuse;
 mod disks;

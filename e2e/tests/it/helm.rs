@@ -1,4 +1,4 @@
-//! Helm for charts that are looked at without a cluster.
+//! Helpers that run Helm to render the charts without a cluster.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What others wrote works with our servers, and our servers with what others wrote.
+//! Interoperability tests of Quorate with third-party clients, and with Apache ZooKeeper's servers, files and tools.
 
 mod admin;
 mod audit;
@@ -47,7 +47,7 @@ pub(crate) fn write_some(address: SocketAddr, root: &str) -> Result<()> {
     Ok(())
 }
 
-/// `flags` of a persistent node with a number.
+/// The create flag of a persistent sequential znode.
 const SEQUENTIAL: i32 = 2;
 
 /// Lets each server lead or follow in turn, by killing whoever leads.

@@ -1,7 +1,7 @@
 //! Interop and fault tests with real servers and real clients on loopback.
 //!
-//! They need the server binary (`QUORATE_BIN`, or a release build), Java, Maven, Python and
-//! Chromium; what is missing makes them fail. `.config/nextest.toml` says which of them run alone.
+//! They need the server binary (`QUORATE_BIN`, or a release build), Java, Maven, Python and Chromium, and fail if one
+//! is missing. `.config/nextest.toml` lists the tests that must run alone.
 
 mod ensemble_chart;
 mod faults;

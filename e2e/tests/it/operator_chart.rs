@@ -1,4 +1,5 @@
-//! What the chart of the operator makes of the values that other charts have, too, without a cluster.
+//! Tests how the operator's chart renders the conventional Helm values, such as service account, name overrides and
+//! image digests. Needs no cluster.
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,5 +1,4 @@
-//! What the chart of the operator lets it do in which namespaces, and lets ensembles ask of issuers, without a
-//! cluster.
+//! Tests the operator chart's RBAC scope by namespace, and its restrictions on certificate issuers. Needs no cluster.
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,4 +1,4 @@
-//! How the chart of the operator says where traces go, without a cluster.
+//! Tests how the operator's chart configures trace export. Needs no cluster.
 
 use anyhow::{Context, Result, ensure};
 

@@ -1,4 +1,4 @@
-//! The page on the admin port, in a real browser.
+//! Tests the web UI on the admin port in a real browser.
 
 mod ensemble;
 mod login;
@@ -15,7 +15,7 @@ use quorate_e2e::pictures::SUPER_DIGEST;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Clients of these tests send no pings, and are silent for as long as a browser starts and works.
+/// A long session timeout. The test clients send no pings, and are idle while the browser starts and runs.
 const SESSION: Duration = Duration::from_secs(600);
 
 /// The line of `zoo.cfg` that allows such sessions.
@@ -23,7 +23,7 @@ fn long_sessions() -> String {
     format!("maxSessionTimeout={}", SESSION.as_millis())
 }
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 /// A server alone, whose super is `super:pw`, with further lines of configuration.

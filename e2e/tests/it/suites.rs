@@ -1,5 +1,5 @@
-//! Those of the suites that take little time: what passes on Apache's servers passes on ours.
-//! `./run suites` runs all of them, on both.
+//! Runs the quick third-party suites: every test that passes with Apache must pass with Quorate. `./run suites` runs
+//! all suites against both.
 
 use anyhow::{Result, ensure};
 use quorate_e2e::peers::Kind;
@@ -28,7 +28,7 @@ fn kafka_stands_on_three_servers() -> Result<()> {
     passes_what_apache_passes(Suite::Kafka)
 }
 
-/// Which of kazoo's tests comes by TLS. Its stores are there for all of them: `./run suites` runs them.
+/// The kazoo test that connects with TLS. `./run suites` runs the rest of kazoo's tests.
 const BY_TLS: &str = "kazoo.tests.test_client.TestSSLClient::test_create";
 
 #[test]

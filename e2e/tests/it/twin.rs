@@ -1,4 +1,4 @@
-//! Apache's server and ours give the same answers, byte for byte.
+//! Tests that Apache and Quorate return the same responses, byte for byte.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use quorate_e2e::twin::job::{self, Plan};
 
 const KINDS: [Kind; 2] = [Kind::Apache, Kind::Quorate];
 
-/// Bounds of a run in continuous integration; `just twin` runs longer.
+/// Request and time limits for a CI run. `just twin` runs longer.
 const REQUESTS: usize = 40_000;
 const LIMIT: Duration = Duration::from_secs(160);
 

@@ -1,4 +1,4 @@
-//! The health check for Argo CD, in the version of Lua that Argo CD embeds.
+//! Tests the Argo CD health check script with the Lua version that Argo CD embeds.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! The chart renders what is committed, and refuses values that it would ignore.
+//! Tests that the chart's output matches the committed golden files, and that it rejects values that it would ignore.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! The dashboards are such that Grafana can take them as they are.
+//! Tests that the dashboards can be imported into any Grafana without changes.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! The chart, its rules and its dashboards, without a cluster: Helm renders them, promtool tries them.
+//! Tests the chart, its rules and its dashboards with Helm and promtool, without a cluster.
 //!
-//! Both tools are brought by the harness; what cannot be brought makes the tests fail.
+//! The harness installs both tools. The tests fail if it cannot.
 
 mod argocd;
 mod chart;

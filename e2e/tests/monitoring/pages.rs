@@ -1,10 +1,10 @@
-//! The pages about alerts: one for each, which begins with a command.
+//! Tests that each alert has a runbook, and that each runbook starts with a command.
 
 use std::collections::BTreeSet;
 
 use quorate_e2e::monitoring::{RULES, RUNBOOKS, names, rules, text};
 
-/// The sections of each page, in this order.
+/// The sections that each runbook must have, in order.
 const SECTIONS: [&str; 4] = [
     "## What it means",
     "## What to look at",

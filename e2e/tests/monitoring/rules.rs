@@ -1,4 +1,5 @@
-//! The rules: promtool takes them, each alert fires when it should, and planned work fires none.
+//! Tests the Prometheus rules with promtool: they are valid, each alert fires when it should, and planned maintenance
+//! fires none.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,23 +1,23 @@
-//! A Prometheus looks at the cluster by the configuration and the rules that are shipped, while what the
-//! alerts are about happens: each fires in its time, names whom it is about, and ends when it is over.
+//! Tests the shipped alerting rules with a real Prometheus and real faults. Each alert must fire in time, carry the
+//! labels of the affected pod or zone, and resolve when the fault ends.
 
-/// A certificate whose end is near.
+/// The alert for an expiring certificate.
 pub(super) mod certificate;
-/// Leaders that die again and again.
+/// The alert for repeated leader failures.
 pub(super) mod churn;
-/// Queries of dashboards, and those that were written for Apache's servers.
+/// Dashboard queries, including those written for Apache ZooKeeper.
 pub(super) mod dashboards;
-/// A disk that fills.
+/// The alert for a nearly full disk.
 pub(super) mod disk;
-/// Members whose network is slow.
+/// The alerts for members that lag because of a slow network.
 pub(super) mod lag;
-/// Operators that are gone.
+/// The alert for an absent operator.
 pub(super) mod operator;
-/// Half an hour of work that was planned.
+/// Planned maintenance, which must not fire any alert.
 pub(super) mod quiet;
-/// Object stores of backups that fail.
+/// The alert for a failing backup object store.
 pub(super) mod store;
-/// A zone that is cut off.
+/// The alerts for a partitioned zone.
 pub(super) mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,25 +37,25 @@ use crate::kube::prometheus::{Alert, Prometheus};
 use crate::kube::zke::pod_name;
 use crate::peers::wait_for;
 
-/// Until all pods have been scraped for the first time.
+/// Timeout for the first scrape of all pods.
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
 
-/// What a scrape, an evaluation and the pauses between them add to the time that an alert waits.
+/// Allowance for the scrape and evaluation intervals, added to an alert's `for` duration.
 const SLACK: Duration = Duration::from_secs(120);
 
-/// Between two looks at what Prometheus says: rules are evaluated every half a minute.
+/// Polling interval for Prometheus. Rules are evaluated every 30 s.
 const LOOK_PAUSE: Duration = Duration::from_secs(2);
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A Prometheus that looks at the ensemble under test.
+/// A Prometheus that monitors the ensemble under test.
 struct Watch<'a> {
     bench: &'a Bench<'a>,
     prometheus: Prometheus,
     began: Instant,
 }
 
-/// An alert that is expected.
+/// The name, severity and labels of an alert that a check expects.
 #[derive(Debug)]
 struct Expected {
     name: &'static str,

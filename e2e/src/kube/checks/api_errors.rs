@@ -1,5 +1,5 @@
-//! The API server is restarted, and answers with 409, 429 and 500, while an ensemble under load is restarted,
-//! scaled and changed: everything comes to be as wished, and no two voters are away at once.
+//! Restarts the API server and injects 409, 429 and 500 errors while an ensemble under load is restarted, scaled and
+//! reconfigured. Every spec change must converge, and at most one voter may be unavailable at a time.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::cluster::control_plane::restart_api_server;
 use crate::kube::OPERATOR_NAMESPACE;
 use crate::lab::random::Random;
 
-/// Longest time for which the API server is gone, and in which an operator works before that, ms.
+/// Maximum API server downtime, and maximum delay before it is killed, in milliseconds.
 const PAUSE_MAX_MS: usize = 6000;
 
-/// Of each fault there must have been so many for this to have been a test.
+/// Minimum number of injections of each fault for the check to be meaningful.
 const DEALT_MIN: u64 = 3;
 
 /// The API server is killed in the middle of each wish.

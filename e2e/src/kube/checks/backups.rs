@@ -1,5 +1,5 @@
-//! Backups: an ensemble is deleted with all its volumes, and a new one has its data. Wrong credentials are named within
-//! seconds, and disturb nobody.
+//! Tests backup and restore: an ensemble is deleted with all its volumes, and a new one restores its data. Wrong
+//! credentials must be reported within seconds, and must not disrupt the ensemble.
 
 use std::time::{Duration, Instant};
 
@@ -19,22 +19,22 @@ use crate::peers::client::flags;
 use crate::peers::tree::{self, Tree};
 use crate::peers::wait_for;
 
-/// Until the first snapshot of a small tree is uploaded.
+/// Timeout for the upload of the first snapshot of a small tree.
 pub(super) const UPLOADED_LIMIT: Duration = Duration::from_secs(90);
 
-/// Until wrong credentials are in a condition, from when the container runs that has them.
+/// Timeout for a condition to report wrong credentials, from the start of the container that uses them.
 const SAID_LIMIT: Duration = Duration::from_secs(15);
 
-/// Until a pod that is missing runs.
+/// Timeout for a missing pod to start running.
 const RUNS_LIMIT: Duration = Duration::from_secs(60);
 
-/// Until everything of an ensemble is gone.
+/// Timeout for all objects of a deleted ensemble to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// The claim of the volume with backups.
+/// Name of the PersistentVolumeClaim that stores the backups.
 pub(super) const CLAIM: &str = "backups";
 
-/// Nodes that are written.
+/// Number of znodes to write.
 const NODES: usize = 50;
 
 /// Provides a volume for backups while `work` runs.

@@ -1,5 +1,5 @@
-//! Specs with which no server runs: the rollout stops at its first pod, the conditions say which and why,
-//! and taking the spec back mends that pod and touches no other.
+//! Applies specs with which no server can run. The rollout must stop at the first pod, the conditions must name that
+//! pod and the cause, and reverting the spec must repair the pod without touching the others.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,13 +12,13 @@ use super::{Bench, as_before, manifest};
 use crate::kube::zke::{condition, pod_name, uid};
 use crate::peers::wait_for;
 
-/// Until the conditions say what is wrong: the first pod has to go and to fail.
+/// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
 const SAID_LIMIT: Duration = Duration::from_secs(90);
 
-/// How long the operator is watched for going on all the same: several of its rounds.
+/// Time for which the rollout must stay halted: several reconciles.
 const CALM: Duration = Duration::from_secs(15);
 
-/// A change of the spec, and a word of what the conditions must say.
+/// A breaking spec change, and a substring that the conditions must contain.
 struct Case {
     name: &'static str,
     field: &'static str,

@@ -1,5 +1,5 @@
-//! Pods that do not run: the conditions say within seconds which and why, and what to do. Those that no spec makes
-//! come of a StatefulSet that is changed by hand while the operator is suspended.
+//! Tests that the conditions report a failing pod, its cause and the remedy within seconds. Failures that no spec can
+//! cause are injected by editing the StatefulSet while the operator is suspended.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,19 +13,19 @@ use super::{Bench, READY_LIMIT, as_before, manifest};
 use crate::kube::zke::{Zke, condition, pod_name, uid, uids};
 use crate::peers::wait_for;
 
-/// Until the conditions say it: the first pod has to go and to fail.
+/// Timeout for the conditions to report the failure. The first pod has to be replaced and then fail.
 const SAID_LIMIT: Duration = Duration::from_secs(90);
 
-/// Until a pod that is well is gone, and another one in its place.
+/// Timeout for a healthy pod to terminate and be replaced.
 const REPLACED_LIMIT: Duration = Duration::from_secs(120);
 
-/// How long the data of a quorum may be away before the conditions say so.
+/// Timeout for the conditions to report that a quorum of voters has lost its data.
 const LOST_LIMIT: Duration = Duration::from_secs(180);
 
-/// The label of nodes and pods with their zone.
+/// The zone label of nodes and pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// Words that a condition must have.
+/// An expected status condition: its type, its reason, and substrings of its message.
 pub(super) struct Said {
     pub(super) kind: &'static str,
     pub(super) reason: &'static str,

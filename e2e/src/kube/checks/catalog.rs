@@ -1,4 +1,4 @@
-//! All checks on the cluster, with their tiers. The name of a check is the path of its function.
+//! The catalog of all Kubernetes checks and their tiers. The name of a check is the path of its function.
 
 use anyhow::Result;
 
@@ -10,18 +10,18 @@ use super::{
     scaling, settings, subtree, tls, traces, volumes,
 };
 
-/// When a check runs.
+/// Determines which test runs include a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tier {
-    /// In `./run test`, and with the short ones.
+    /// Runs in `./run test`, and also with the short checks.
     Quick,
-    /// By default.
+    /// Runs by default.
     Short,
-    /// With `--long`.
+    /// Runs only with `--long`.
     Long,
 }
 
-/// One check. It returns the figures that it measured.
+/// An end-to-end check. Its function returns a summary of its measurements.
 #[derive(Clone, Copy)]
 pub(super) struct Check {
     pub(super) name: &'static str,
@@ -41,7 +41,7 @@ macro_rules! checks {
     };
 }
 
-/// Checks of one ensemble, which run side by side.
+/// Checks that affect only one ensemble, and so can run concurrently.
 pub(super) const CHECKS: &[Check] = checks! {
     Quick clients::work_through_the_service "clients work through the Service";
     Quick clients::same_data_on_every_pod "the same data on every pod";

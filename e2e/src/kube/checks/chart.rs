@@ -1,5 +1,5 @@
-//! An ensemble by its chart: installed, written and read by `helm test`, and uninstalled. A release of another
-//! name has its data.
+//! Tests the ensemble Helm chart: install, `helm test` and uninstall. A release with another name must then be able to
+//! reuse the data.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::kube::{connect, repository_file};
 use crate::peers::client::flags;
 use crate::peers::wait_for;
 
-/// A namespace of its own.
+/// A dedicated namespace for this check.
 const NAMESPACE: &str = "quorate-e2e-chart";
 
 /// Name of the release, and of the ensemble.
 const RELEASE: &str = "by-chart";
 
-/// Until everything is gone.
+/// Timeout for the objects of the uninstalled release to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
 /// One voter is enough to see the chart work.

@@ -1,4 +1,4 @@
-//! The selection of checks on the command line.
+//! Command-line options that select the checks to run.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::catalog::{CHECKS, CLUSTER_CHECKS, Check, LONG_CHECKS, Tier};
 
-/// Which checks are run, and where.
+/// Selects the checks to run, and their namespace.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Choice {
     /// Names of checks as --list prints them, or of their modules, such as `backups`.

@@ -1,4 +1,4 @@
-//! Programs of others through the client Service, and the same data behind each pod.
+//! Runs third-party client libraries through the client Service, and verifies that every pod has the same data.
 
 use std::env;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use crate::kube::{connect, zke};
 use crate::peers::client::flags;
 use crate::peers::{admin, programs, tree, wait_for};
 
-/// How long followers may take to catch up when nothing is written.
+/// Timeout for followers to catch up after writes have stopped.
 const SYNC_LIMIT: Duration = Duration::from_secs(10);
 
 impl Bench<'_> {

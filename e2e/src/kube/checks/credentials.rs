@@ -1,5 +1,5 @@
-//! The operator's key is rotated as the pages say: every server comes to know the new password, nobody is
-//! restarted, and clients go on. The check behind this one changes the members, which needs the new password.
+//! Rotates the operator's key as documented. Every server must pick up the new password without a restart or a client
+//! outage. The next check changes the membership, which requires the new password.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -21,17 +21,17 @@ use crate::plain_http;
 
 const WRITERS: usize = 4;
 
-/// Until the operator has looked at the ensemble again, which it does every half minute at rest.
+/// Timeout for the operator's next reconcile, which runs every 30 s in steady state.
 const NOTICED_LIMIT: Duration = Duration::from_secs(90);
 
-/// How long writes may stay away: nobody restarts.
+/// Maximum allowed time without an acknowledged write. No server restarts in this check.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-/// How long a status may take, and how long it may be.
+/// Timeout and maximum response size of a status request.
 const STATUS_LIMIT: Duration = Duration::from_secs(5);
 const STATUS_LEN_MAX: u64 = 1 << 20;
 
-/// Length of a key, bytes.
+/// Length of the operator's key in bytes.
 const KEY_LEN: usize = 32;
 
 /// Writes another key beside the one that there is, and waits until the servers have what follows from it.

@@ -1,4 +1,4 @@
-//! The chart's default images are named after a host that this project does not control.
+//! Tests that the chart never pulls its default images, whose registry host this project does not control.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::kube::install::{CHART, helm};
 use crate::kube::{binary, repository_file};
 use crate::progress::Look;
 
-/// Until a kubelet reports an imported image.
+/// Timeout for a kubelet to report an imported image.
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// An installation fails at once without the images. With the images on the nodes it is accepted, and never pulls.

@@ -1,5 +1,5 @@
-//! An ensemble is deleted, and one with its namespace: everything goes within half a minute, and volumes
-//! stay as long as their namespace does.
+//! Deletes an ensemble, first alone and then with its namespace. All its objects must disappear within 30 s, except
+//! that the volume claims remain until the namespace is deleted.
 
 use std::time::{Duration, Instant};
 
@@ -11,13 +11,13 @@ use super::{Bench, READY_LIMIT};
 use crate::kube::zke::{Zke, pod_name};
 use crate::peers::wait_for;
 
-/// Everything has to be gone by then.
+/// Timeout for all objects of the deleted ensemble to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(30);
 
-/// A namespace of its own.
+/// A dedicated namespace for this check.
 const NAMESPACE: &str = "quorate-e2e-gone";
 
-/// What an ensemble is made of.
+/// The resource kinds that make up an ensemble.
 const KINDS: &str = "statefulsets,services,configmaps,poddisruptionbudgets,pods";
 
 /// Deletes the ensemble, makes it again on its volumes, and deletes the namespace.

@@ -1,5 +1,5 @@
-//! The long checks of backups: a large tree is backed up under load and restored after the loss of all volumes; a
-//! restore is exact, and refuses damage.
+//! The long backup checks. A large tree is backed up under load and restored after all volumes are lost. A restore must
+//! be exact, and must reject a corrupt backup.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -27,16 +27,16 @@ use crate::kube::zke::Zke;
 use crate::peers::client::{create_op, flags};
 use crate::peers::wait_for;
 
-/// The large tree has this many parents, with this many children each.
+/// Number of parent znodes in the large tree, and of children under each parent.
 const FAN_OUT: usize = 1000;
 
-/// Longest time without a write while a backup is made.
+/// Maximum allowed time without an acknowledged write during a backup.
 const GAP_LIMIT: Duration = Duration::from_secs(2);
 
-/// Writes that are younger may be missing in a backup.
+/// The recovery point objective: writes younger than this may be missing from a backup.
 const AT_RISK: Duration = Duration::from_secs(60);
 
-/// Until a large tree is uploaded and proven, or restored on all voters.
+/// Timeout for the large tree to be uploaded and verified, or restored on all voters.
 const LARGE_LIMIT: Duration = Duration::from_secs(600);
 
 pub(super) fn large_tree_in_s3(bench: &Bench<'_>) -> Result<String> {

@@ -1,5 +1,5 @@
-//! A voter loses its volume with its pod, each of them in turn and the leader among them: it comes back
-//! empty, is synchronized before it votes, and nothing acknowledged is lost.
+//! Deletes the volume and pod of each voter in turn, including the leader. The voter must restart empty and synchronize
+//! before it votes. No acknowledged write may be lost.
 
 use std::time::{Duration, Instant};
 
@@ -15,13 +15,13 @@ use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 4;
 
-/// Acknowledgements before and after each loss.
+/// Number of acknowledged writes to wait for before and after each volume loss.
 const WARM: usize = 200;
 
-/// Until Kubernetes has made another volume and another pod.
+/// Timeout for Kubernetes to create a new volume and pod.
 const REPLACED_LIMIT: Duration = Duration::from_secs(120);
 
-/// Followers that lose their leader elect another one; its end was a SIGTERM.
+/// Maximum allowed time without an acknowledged write. It covers an election after the leader receives SIGTERM.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Each voter loses its volume; the one that leads then loses it as the leader.

@@ -1,6 +1,6 @@
-//! The commands in the pages, on a cluster as the pages say: a namespace with the ensemble `orders`, kubectl with the
-//! plugin, Helm, `quorate`, and a checkout. They are run in the order of the pages; what changes the ensemble is
-//! among the long ones.
+//! Runs the documentation's commands, in page order, in the environment that the pages describe: a namespace with the
+//! ensemble `orders`, kubectl with the plugin, Helm, `quorate` and a checkout. Commands that change the ensemble run
+//! with the long checks.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -17,20 +17,20 @@ use crate::kube::{OPERATOR_NAMESPACE, binary, install, repository_file};
 use crate::shell;
 use crate::tools::clients;
 
-/// A namespace of its own.
+/// A dedicated namespace for this check.
 const NAMESPACE: &str = "quorate-e2e-docs";
 
-/// Namespaces that pages name.
+/// Other namespaces that the documented commands use.
 const NAMED: [&str; 3] = ["shop", "bank", OTHER_NAMESPACE];
 
-/// Where a page installs the operator under another name.
+/// Release name and namespace of the documented operator installation with non-default names.
 const OTHER_RELEASE: &str = "zoo";
 const OTHER_NAMESPACE: &str = "zoo-system";
 
-/// The values of Helm that name the images of this checkout.
+/// The Helm values file that selects the images built from this checkout.
 const IMAGES: &str = "images.yaml";
 
-/// The ensemble of the pages.
+/// The ensemble name used in the documentation.
 const ENSEMBLE: &str = "orders";
 
 /// Commands that look, and those that change little.

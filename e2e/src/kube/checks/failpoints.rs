@@ -1,6 +1,6 @@
-//! Operators end at random failpoints, all the time, while an ensemble under load is restarted, scaled and
-//! changed: everything comes to be as wished, and no two voters are away at once. For an operator that was
-//! built with failpoints.
+//! Makes the operators exit at random failpoints while an ensemble under load is restarted, scaled and reconfigured.
+//! Every spec change must converge, and at most one voter may be unavailable at a time. Requires an operator built with
+//! failpoints.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +12,16 @@ use super::{Bench, wishes};
 use crate::kube::zke::{pod_name, uid};
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
 
-/// Of a thousand failpoints that an operator comes to, so many end it.
+/// Probability that the operator exits at a failpoint, in thousandths.
 const EXITS_PER_MILLE: u32 = 4;
 
-/// Ends that there must be for this to have been a test.
+/// Minimum number of operator exits for the check to be meaningful.
 const ENDS_MIN: usize = 10;
 
-/// The variable that has operators end.
+/// Environment variable that makes the operator exit at failpoints.
 const VARIABLE: &str = "QUORATE_FAILPOINT_EXITS";
 
-/// How often operators ended at each failpoint, by the uid of the pod and the number of the restart.
+/// The failpoint of each operator exit, keyed by pod uid and restart count.
 #[derive(Default)]
 struct Ends(BTreeMap<(String, u64), String>);
 

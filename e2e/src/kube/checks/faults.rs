@@ -1,4 +1,4 @@
-//! Pods die under a steady write load: writes go on in time, and nothing acknowledged is lost.
+//! Force-deletes pods under a steady write load. Writes must resume in time, and no acknowledged write may be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,14 +16,14 @@ use crate::kube::zke;
 use crate::peers::{Client, wait_for};
 
 const WRITERS: usize = 4;
-/// Acknowledgements before a fault, so that it hits a running load.
+/// Number of acknowledged writes to wait for before a fault, so that it hits a running load.
 const WARM: usize = 200;
-/// After the death of the leader.
+/// Timeout for writes to resume after the leader is killed.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
-/// After the death of everyone.
+/// Timeout for writes to resume after all pods are killed.
 pub(super) const ALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Nodes that are asked for at once: a long load has written some hundred thousand.
+/// Number of pipelined reads during verification. A long load writes several hundred thousand znodes.
 const READS_AT_ONCE: usize = 100;
 
 /// The leader's pod is deleted by force.

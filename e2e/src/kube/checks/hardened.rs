@@ -1,4 +1,4 @@
-//! `examples/hardened.yaml`: TLS between servers is turned on under load, with passwords from Secrets and log volumes.
+//! Tests `examples/hardened.yaml`: enabling peer TLS under load, passwords from Secrets, and separate log volumes.
 
 use std::time::{Duration, Instant};
 
@@ -19,10 +19,10 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 2;
 
-/// Three rolling restarts.
+/// Timeout for enabling peer TLS, which takes three rolling restarts.
 const ENABLED_LIMIT: Duration = Duration::from_secs(600);
 
-/// Clients of a pod that stops reconnect through the Service.
+/// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Applies the example with this change, and runs `work` on the ready ensemble.

@@ -1,4 +1,4 @@
-//! An ensemble to which no client is connected is restarted, scaled, and loses a node as smoothly as a busy one.
+//! Tests that an ensemble without clients handles restarts, scaling and a node outage as smoothly as a busy one.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +16,13 @@ use crate::kube::connect;
 use crate::kube::zke::{condition, pod_name, uids};
 use crate::peers::{admin, wait_for};
 
-/// How long there may be no leader when the leadership is transferred.
+/// Maximum allowed time without a leader during a leadership transfer.
 const PLANNED_LIMIT: Duration = Duration::from_millis(200);
 
-/// How long there may be no leader when its node is lost: followers miss its heartbeats after two seconds.
+/// Maximum allowed time without a leader after its node fails. The heartbeat timeout is two seconds.
 const LOST_LIMIT: Duration = Duration::from_secs(5);
 
-/// Until the ensemble is as it was asked to be: ten seconds of calm before each voter's restart, and its start.
+/// Timeout for a change to converge. Each voter restart takes a ten-second stabilization delay plus startup.
 const DONE_LIMIT: Duration = Duration::from_secs(240);
 
 /// Restart, more voters, a leadership transfer, and the leader among those that leave.

@@ -1,5 +1,5 @@
-//! An issuer of cert-manager signs the certificate of the servers. cert-manager itself is not here: its kind
-//! `Certificate` is, and what it would do with one is done by hand.
+//! Tests server certificates from a cert-manager issuer. Only the `Certificate` CRD is installed; the check itself does
+//! cert-manager's work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,16 +18,16 @@ use crate::peers::{Client, wait_for};
 /// Name of the ensemble.
 const ENSEMBLE: &str = "issued";
 
-/// The request for the certificate, and the Secret that it goes to.
+/// Name of the `Certificate` object and of the Secret that it is issued into.
 const REQUEST: &str = "issued-tls-issued";
 
-/// A name of the listener that only the spec says.
+/// A listener host name that appears only in the spec.
 const HOST: &str = "zk.example.com";
 
 /// Lifetime of the certificate.
 const LIFETIME: Duration = Duration::from_secs(90 * 86_400);
 
-/// Until the operator has looked again.
+/// Timeout for the operator's next reconcile.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// The operator says what is missing, asks for the certificate when it can, and starts the servers with it.

@@ -1,5 +1,5 @@
-//! Who leads while no client is connected: with nobody to ask, only the servers can tell. Each counts its elections
-//! and for how long it served under no leader, so that looks at their metrics miss none of it.
+//! Measures time without a leader when no client is connected. It reads the servers' cumulative election and
+//! unavailability metrics, so polling cannot miss an outage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::kube::connect;
 use crate::kube::zke::uid;
 use crate::peers::admin;
 
-/// What one server has counted since it started.
+/// The metrics of one server, accumulated since it started.
 #[derive(Debug, Clone, Copy, Default)]
 struct Counted {
-    /// How often it found a leader after a time without one; the first time, when it started.
+    /// Number of completed periods without a leader, including the one at startup.
     absences: u64,
-    /// How long it was without one, in all, ms.
+    /// Total time without a leader, in milliseconds.
     absent_ms: u64,
-    /// Elections that nobody planned.
+    /// Number of elections caused by a lost leader or quorum.
     unplanned: u64,
     epoch: u64,
     connections: u64,
@@ -48,16 +48,16 @@ impl Counted {
     }
 }
 
-/// What the servers of an ensemble reported since the watch began.
+/// Aggregates the election metrics of an ensemble's servers since monitoring began.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
-    /// By uid of the pod.
+    /// The latest metrics of each server, keyed by pod uid.
     servers: BTreeMap<String, Counted>,
     /// The longest time for which a server was without a leader.
     pub(super) longest: Duration,
-    /// Elections that nobody planned, as often as a server took part in one.
+    /// Number of unplanned elections, counted once for each participating server.
     pub(super) unplanned: u64,
-    /// Leaders that there were, the present one included.
+    /// The highest epoch that any server reported.
     pub(super) epoch: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Further Services for clients: they come, lead to the servers, are reported in the status, and go again.
+//! Tests `spec.listeners`: the additional client Services are created, route to the servers, appear in the status, and
+//! are deleted again.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,13 +12,13 @@ use super::{Bench, READY_LIMIT, manifest};
 use crate::kube::zke::uids;
 use crate::peers::{Client, wait_for};
 
-/// Until the status tells it, or does not any more.
+/// Timeout for a listener to be created or removed.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Time-out of a session.
+/// Session timeout of the test clients.
 const SESSION: Duration = Duration::from_secs(10);
 
-/// An address that a load balancer could give; nobody has it.
+/// A fake load balancer address from the documentation range TEST-NET-1.
 const BALANCED: &str = "192.0.2.7";
 
 /// One by a port of the nodes, by which a client reads, and one for a load balancer, which is played here.

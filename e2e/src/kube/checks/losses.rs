@@ -1,5 +1,5 @@
-//! A node is lost, and with it its zone: its network, its kubelet and its servers, the leader among them.
-//! Writes go on, and when the node is back its voter takes part again.
+//! Tests the outage of a node, and so of its zone: network, kubelet and servers, including the leader. Writes must
+//! continue, and the voter must rejoin when the node returns.
 
 use std::time::{Duration, Instant};
 
@@ -17,16 +17,16 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 4;
 
-/// Acknowledgements before and after the loss.
+/// Number of acknowledged writes to wait for before and after the outage.
 const WARM: usize = 200;
 
-/// Followers miss the heartbeats of a leader after two seconds; then they elect.
+/// Maximum allowed time without an acknowledged write: the two-second heartbeat timeout plus an election.
 const GAP_LIMIT: Duration = Duration::from_secs(6);
 
-/// Until so many are there, whatever it takes: what counts is the gap.
+/// Timeout for `WARM` writes. It is generous, because only the write gap is under test.
 const WARM_LIMIT: Duration = Duration::from_secs(40);
 
-/// Until the conditions say that a voter is away.
+/// Timeout for the conditions to report an unavailable voter.
 const SAID_LIMIT: Duration = Duration::from_secs(60);
 
 /// The leader's node goes, and then another one.

@@ -1,4 +1,4 @@
-//! A running ensemble of Apache ZooKeeper becomes a `ZkEnsemble`, while clients write, watch and lock through its
+//! Migrates a running Apache ZooKeeper ensemble to a `ZkEnsemble` while clients write, watch and take locks through its
 //! Service.
 
 mod kills;
@@ -31,10 +31,10 @@ const SESSION: Duration = Duration::from_secs(10);
 /// The Secret with the certificate of the new servers.
 const SECRET: &str = "orders-certificate";
 
-/// Faults that a migration there, back and there again has at least.
+/// Minimum number of faults injected during a migration, its rollback and the second migration.
 const FAULTS_MIN: usize = 10;
 
-/// What happens on the way.
+/// The migration scenario to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Course {
     ThereAndBack,

@@ -1,5 +1,5 @@
-//! The NetworkPolicy comes and goes as the spec says. That the network obeys it is not looked at: many
-//! clusters' networks do not.
+//! Tests that the NetworkPolicy is created and deleted according to the spec. Enforcement is not tested, because many
+//! cluster networks do not enforce policies.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::kube::OPERATOR_NAMESPACE;
 use crate::kube::zke::uids;
 use crate::peers::wait_for;
 
-/// Until the object is there, or gone.
+/// Timeout for the NetworkPolicy to be created or deleted.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Switches it on and off again; no pod is restarted for it.

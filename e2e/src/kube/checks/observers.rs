@@ -1,5 +1,5 @@
-//! Observers over three zones, under a write load: their number by `kubectl scale` and by an autoscaler,
-//! a zone that is emptied and comes back, and their end. The voters notice nothing of it.
+//! Tests observers across three zones under a write load: scaling with `kubectl scale` and an autoscaler, emptying and
+//! refilling a zone, and removing all observers. The voters must be unaffected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,16 +19,16 @@ use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 2;
 
-/// How long writes may stay away while observers come and go: nothing waits for them.
+/// Maximum allowed time without an acknowledged write. Commits never wait for observers.
 const GAP_LIMIT: Duration = Duration::from_secs(1);
 
-/// Until an autoscaler looks: every 15 s.
+/// Timeout for the autoscaler to act. It syncs every 15 s.
 const AUTOSCALER_LIMIT: Duration = Duration::from_secs(90);
 
-/// Until pods that are not wanted are gone.
+/// Timeout for surplus pods to be deleted.
 const GONE_LIMIT: Duration = Duration::from_secs(90);
 
-/// The label of nodes with their zone.
+/// The zone label of nodes.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Six over three zones, 9 and 3 by `kubectl scale`, 5 by an autoscaler, a zone without and with them
@@ -89,7 +89,7 @@ pub(super) fn observers_come_and_go(bench: &Bench<'_>) -> Result<String> {
     ))
 }
 
-/// The zones of the nodes, with the names of the nodes.
+/// Maps each zone to the name of a node in it.
 pub(super) type Zones = BTreeMap<String, String>;
 
 /// Finds them.

@@ -1,5 +1,6 @@
-//! The operator's pod dies: another one works within seconds. All of them die with all servers: the servers
-//! need none of them, and the next operator goes on.
+//! Tests operator failover. If the active operator's pod is killed, another must take over within seconds. If all
+//! operators and servers are killed together, the servers must recover without an operator, and the next operator must
+//! resume reconciling.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +13,10 @@ use crate::kube::zke::pod_name;
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
 use crate::peers::wait_for;
 
-/// Until the Lease has run out and another operator has taken it, with a margin for a busy machine.
+/// Timeout for the Lease to expire and be acquired by another operator, with a margin for a busy machine.
 const TAKE_OVER_MAX: Duration = Duration::from_secs(45);
 
-/// Until the one that works has made up for what was missing.
+/// Timeout for the active operator to recreate missing objects.
 const REPAIR_MAX: Duration = Duration::from_secs(60);
 
 /// Who is in the Lease: the pod's name, and a random number behind it.

@@ -1,7 +1,8 @@
-//! The long checks on several clusters at once. They mostly wait, and each needs a cluster to itself.
+//! Runs the long checks on several clusters in parallel. They spend most of their time waiting, and each needs
+//! exclusive use of a cluster.
 //!
-//! Each cluster has a worker process in a network namespace of its own, because the addresses of a cluster are
-//! fixed. The workers take the checks from one queue: a directory with a file for each check that has been taken.
+//! Cluster addresses are fixed, so each cluster has a worker process in its own network namespace. The workers share
+//! one queue: a directory with a file for each claimed check.
 
 use std::env;
 use std::fs::{self, File};
@@ -18,7 +19,7 @@ use crate::tools::Tools;
 
 const PASSED: &str = "passed";
 
-/// A queue that several processes share.
+/// A work queue shared between processes. A worker claims a check by creating its file in this directory.
 pub(super) struct Claims<'a>(pub(super) &'a Path);
 
 impl Claims<'_> {

@@ -1,5 +1,5 @@
-//! One client for each server, connected to its pod and not through a Service: what it notices, and
-//! whether its server was asked to stop by then.
+//! Connects one client directly to each pod, bypassing the Service. Records each disconnect, and whether the pod was
+//! already being deleted at that time.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,13 +17,13 @@ use crate::kube::zke::{pod_name, uid};
 use crate::peers::client::flags;
 use crate::peers::{Client, Failure};
 
-/// Time-out of the sessions, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Pause between two requests of one client.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What became of one connection.
+/// The pod, time and cause of a lost connection.
 #[derive(Debug, Clone)]
 struct Broken {
     pod: String,
@@ -33,21 +33,21 @@ struct Broken {
 
 #[derive(Debug, Default)]
 struct Record {
-    /// By uid of the pod.
+    /// Lost connections, keyed by pod uid.
     broken: BTreeMap<String, Broken>,
-    /// Sessions that did not live on at another server.
+    /// Sessions that could not be resumed on another server.
     expired: Vec<String>,
     operations: u64,
 }
 
-/// The clients.
+/// A set of clients, each pinned to one pod.
 #[derive(Debug)]
 pub(super) struct PinnedClients {
     stop: Arc<AtomicBool>,
     record: Arc<Mutex<Record>>,
     elsewhere: SocketAddr,
     workers: BTreeMap<String, JoinHandle<()>>,
-    /// The last moment at which each pod was certainly not being deleted.
+    /// The last time at which each pod was known not to be terminating.
     running_at: BTreeMap<String, Instant>,
 }
 

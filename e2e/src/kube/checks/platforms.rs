@@ -1,4 +1,5 @@
-//! Clusters that assign user ids, and the additions that platform teams make to pods, claims and Services.
+//! Tests clusters that assign user ids, as OpenShift does, and platform-specific additions to pods, claims and
+//! Services.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::kube::zke::Zke;
 use crate::kube::{OPERATOR_NAMESPACE, repository_file};
 use crate::peers::wait_for;
 
-/// The first id of a namespace's range, as OpenShift has them.
+/// The first user id of an OpenShift-style namespace range.
 const ASSIGNED: i64 = 1_000_680_000;
 
 const POLICY: &str = "assigned-ids";

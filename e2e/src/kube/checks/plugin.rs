@@ -1,5 +1,5 @@
-//! `kubectl quorate` on a running ensemble: who leads while a pod is away, a leadership transfer to whoever is
-//! asked for while sessions stay, events, and a node written and read through a forwarded port.
+//! Tests `kubectl quorate` on a running ensemble: status while a pod is down, leadership transfer to a chosen server
+//! without losing sessions, events, and writing and reading a znode through a port forward.
 
 use std::process::Command;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::peers::{Client, Process, ports, wait_for};
 use crate::plain_http;
 use crate::shell;
 
-/// Time-out of the sessions, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 const SESSION: Duration = Duration::from_secs(20);
 
-/// Until a pod that is deleted by force is shown as away.
+/// Timeout for the plugin to show a force-deleted pod as unavailable.
 const AWAY_LIMIT: Duration = Duration::from_secs(20);
 
 /// Runs the plugin on the ensemble's namespace.

@@ -1,5 +1,5 @@
-//! The number of voters goes up and down at random, with changes of mind before anything is done, and
-//! with volumes that are deleted while nobody uses them. Nothing acknowledged is lost.
+//! Scales the voters up and down at random, often changing the target before the previous change completes, and deletes
+//! unused volumes. No acknowledged write may be lost.
 
 use std::time::{Duration, Instant};
 
@@ -16,14 +16,14 @@ use crate::lab::random::Random;
 
 const WRITERS: usize = 2;
 
-/// Runs, and changes in each.
+/// Number of runs, and of scaling changes in each run.
 const RUNS: u64 = 10;
 const CHANGES: u32 = 6;
 
-/// Longest wait before another change, s.
+/// Maximum delay before the next scaling change, in seconds.
 const PATIENCE_MAX_S: usize = 25;
 
-/// Until a run has come to its end: up to six changes are still to be made.
+/// Timeout for the ensemble to converge at the end of a run, when up to six membership changes may be pending.
 const END_LIMIT: Duration = Duration::from_secs(300);
 
 /// Ten runs, from three voters to three.

@@ -1,5 +1,5 @@
-//! An ensemble continues with the data that is left: after it was deleted and applied again, and after two of its
-//! three volumes were lost.
+//! Tests that an ensemble recovers from its remaining volumes: after it is deleted and recreated, and after two of its
+//! three volumes are lost.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,19 +18,19 @@ use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 4;
 
-/// Acknowledged writes before and after.
+/// Number of acknowledged writes to wait for before and after the recovery.
 const WARM: usize = 200;
 
-/// Until they are there.
+/// Timeout for `WARM` writes to be acknowledged.
 const WARM_LIMIT: Duration = Duration::from_secs(40);
 
-/// Until the condition says that the data of a quorum is lost.
+/// Timeout for the condition to report that a quorum of voters has lost its data.
 const LOST_LIMIT: Duration = Duration::from_secs(180);
 
-/// Until volumes that are deleted have gone.
+/// Timeout for deleted volumes to disappear.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Keeps a deleted claim, and so keeps its pod from being created again.
+/// Finalizer that blocks the deletion of a claim, which prevents its pod from being recreated.
 const FINALIZER: &str = "quorate.dev/e2e";
 
 /// Writes, and gives what was acknowledged.

@@ -1,11 +1,11 @@
-//! What `kubectl apply` must refuse, with a message that says what to do.
+//! Tests CRD validation: `kubectl apply` must reject invalid manifests with a message that states the remedy.
 
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use super::{Bench, manifest};
 
-/// A change of the manifest, and a word that its refusal must hold.
+/// An invalid change to the manifest, and a substring that the error message must contain.
 struct Case {
     name: &'static str,
     pointer: &'static str,

@@ -1,5 +1,5 @@
-//! Objects that the API server refuses, for ten reasons: Degraded names the object, the reason and the remedy, no
-//! server is taken away for it, and it says so no more when the cause is gone.
+//! Makes the API server reject the operator's objects for ten different reasons. The Degraded condition must name the
+//! object, the reason and the remedy, and clear when the cause is removed. No server may be stopped.
 
 use std::time::{Duration, Instant};
 
@@ -12,19 +12,19 @@ use super::{Bench, READY_LIMIT};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::wait_for;
 
-/// A namespace of its own, for its quotas.
+/// A dedicated namespace, because this check creates resource quotas.
 const NAMESPACE: &str = "quorate-e2e-refused";
 
-/// The ensemble in it.
+/// Name of the ensemble.
 const NAME: &str = "refused";
 
-/// Until the condition says what is refused.
+/// Timeout for the condition to report the rejected object.
 const SAID_LIMIT: Duration = Duration::from_secs(15);
 
-/// Until it says so no more.
+/// Timeout for the condition to clear after the cause is removed.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// A change of the spec, what in the cluster is in its way, and what the condition must say.
+/// A spec change, the cluster object that blocks it (if any), and the expected condition.
 struct Case {
     name: &'static str,
     cause: Option<Value>,

@@ -1,5 +1,5 @@
-//! The operator's chart is uninstalled, installed in the version before this one, upgraded and changed, while an
-//! ensemble works: no server notices.
+//! Uninstalls the operator's chart, installs the previous version, upgrades it and changes its values, all under load.
+//! No server may restart.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,7 +14,7 @@ use crate::kube::install::{CHART, again, remove, test, upgrade, values};
 use crate::kube::repository_file;
 use crate::shell;
 
-/// Commits of the chart that are looked at for another version.
+/// Maximum number of commits to search for the previous chart version.
 const COMMITS_MAX: &str = "200";
 
 /// The images of both versions are those that are on the cluster: what differs is all that Helm writes.

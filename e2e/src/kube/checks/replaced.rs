@@ -1,5 +1,5 @@
-//! A node is lost for longer than a person allows: another server stands in for its voter, and the voter
-//! gets its vote back when the node is back.
+//! Tests `replaceUnavailableAfter`: when a node is down for longer than that, a replacement server takes over its
+//! voter's vote. The original voter regains the vote when the node returns.
 
 use std::time::{Duration, Instant};
 
@@ -19,14 +19,14 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 2;
 
-/// Acknowledgements before and after each change.
+/// Number of acknowledged writes to wait for before and after each membership change.
 const WARM: usize = 200;
 
-/// Until the node controller calls the node lost (some 50 s), a minute more, and the start of another
-/// server.
+/// Timeout for the replacement: the node grace period (up to about 50 s), one minute of `replaceUnavailableAfter`, and
+/// the startup of the new server.
 const REPLACED_LIMIT: Duration = Duration::from_secs(300);
 
-/// A follower is lost; writes go on all the time.
+/// Maximum allowed time without an acknowledged write. Only a follower fails, so writes should not pause.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 pub(super) fn lost_voter_is_replaced(bench: &Bench<'_>) -> Result<String> {

@@ -1,4 +1,4 @@
-//! An ensemble that is as wished is left alone: the operator looks, and writes nothing.
+//! Tests that the operator makes no API writes while it reconciles an ensemble that already matches its spec.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 
 use super::{Bench, READY_LIMIT};
 
-/// More than two looks of the operator at an ensemble at rest.
+/// Observation period, longer than two steady-state reconcile intervals.
 const WATCHED: Duration = Duration::from_secs(65);
 
-/// What the operator writes but its Lease.
+/// The resources that the operator writes, excluding its Lease.
 const KINDS: [&str; 7] = [
     "configmaps",
     "services",
@@ -20,10 +20,10 @@ const KINDS: [&str; 7] = [
     "zkensembles",
 ];
 
-/// Verbs by which objects change, as the API server counts them.
+/// The mutating verbs, as labelled in the API server's request metrics.
 const VERBS: [&str; 5] = ["APPLY", "PATCH", "POST", "PUT", "DELETE"];
 
-/// A long rest.
+/// Observation period of the long check.
 const LONG: Duration = Duration::from_secs(600);
 
 /// Counts, at the API server, what is written while nothing has to be.

@@ -1,5 +1,5 @@
-//! Rolling restarts under a write load: one pod at a time, the leader last, and clients of the servers
-//! that stay hardly notice.
+//! Tests a rolling restart under a write load: one pod at a time, the leader last, with minimal disruption to clients
+//! of the other servers.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +15,10 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 4;
 
-/// Until the last pod is another one: ten seconds of calm before each, and its start.
+/// Timeout for all pods to be replaced. Each takes a ten-second stabilization delay plus startup.
 const ROLLED_LIMIT: Duration = Duration::from_secs(240);
 
-/// How long writes may stay away: the clients of a pod that goes come back through the Service.
+/// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// What a person does to have every server started again.

@@ -1,6 +1,6 @@
-//! Many rolling restarts of voters and observers under load: by the annotation, by a setting and by a
-//! change of the pods. Each costs one leadership transfer and nothing else, and only clients of the pod that goes
-//! notice.
+//! Runs many rolling restarts of voters and observers under load, triggered by the annotation, a setting or a pod
+//! template change. Each must cause exactly one leadership transfer, and disconnect only the clients of the pod being
+//! restarted.
 
 use std::time::{Duration, Instant};
 
@@ -21,16 +21,16 @@ use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 2;
 
-/// Restarts of each ensemble.
+/// Number of rolling restarts per ensemble.
 const ROUNDS: u32 = 20;
 
-/// Until every pod is another one: ten seconds of calm before each voter, and its start.
+/// Timeout for all pods to be replaced. Each voter takes a ten-second stabilization delay plus startup.
 const ROLLED_LIMIT: Duration = Duration::from_secs(300);
 
-/// Between two lists of the pods: kubectl in a tight loop takes a core from the servers.
+/// Polling interval for the pod list. Running kubectl in a tight loop would take a CPU core from the servers.
 const LIST_INTERVAL: Duration = Duration::from_millis(400);
 
-/// How long writes may stay away: the clients of a pod that goes come back through the Service.
+/// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Twenty restarts of three voters, with an observer in each zone.

@@ -1,15 +1,15 @@
-//! The API server refuses kinds whose rules may cost too much. Kubernetes 1.32 does not see how long a quantity may be,
-//! and takes it for as long as a whole request.
+//! Tests that the CRD's CEL validation rules fit the API server's cost budget on Kubernetes 1.32. That version ignores
+//! `maxLength` on quantities, and assumes that they can be as long as a whole request.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Bench;
 
-/// The kind, as it is installed.
+/// Name of the installed CRD.
 const KIND: &str = "zkensembles.quorate.dev";
 
-/// The group of its double, which no rule knows.
+/// API group for the modified copy of the CRD.
 const GROUP: &str = "costs.quorate.dev";
 
 /// Offers the API server the kind without the lengths that the oldest Kubernetes does not see. Nothing is stored.

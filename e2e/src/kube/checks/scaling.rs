@@ -1,5 +1,5 @@
-//! More voters and fewer, under a write load: the number goes up and down, with volumes that stay and
-//! with volumes that were deleted, and nothing acknowledged is lost.
+//! Scales the voters up and down under a write load, with both retained and deleted volumes. No acknowledged write may
+//! be lost.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,13 +15,13 @@ use crate::peers::{admin, wait_for};
 
 const WRITERS: usize = 2;
 
-/// Acknowledgements between two changes.
+/// Number of acknowledged writes to wait for between two scaling changes.
 const BETWEEN: usize = 50;
 
-/// How long writes may stay away when a voter goes or comes: its clients have to go elsewhere.
+/// Maximum allowed time without an acknowledged write. Clients of a removed voter must reconnect elsewhere.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-/// Until the pods of former voters are gone.
+/// Timeout for the pods of removed voters to be deleted.
 const GONE_LIMIT: Duration = Duration::from_secs(90);
 
 /// 3, 5, 3, 1, 3 voters on volumes that stay; 1 and 3 again on volumes that were deleted.

@@ -1,5 +1,5 @@
-//! Settings that servers take while they run: they come to every server, nobody is restarted for them, and
-//! what servers refuse is said and can be taken back.
+//! Tests runtime settings: changes reach every server without a restart, and a value that the servers reject is
+//! reported and can be reverted.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -19,13 +19,13 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 4;
 
-/// Until a kubelet has brought a changed ConfigMap, and the server has looked.
+/// Timeout for the kubelet to update the mounted ConfigMap, and for the server to reload it.
 pub(super) const BROUGHT_LIMIT: Duration = Duration::from_secs(180);
 
-/// How long one answer may take.
+/// Timeout for one response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long writes may stay away: nobody restarts.
+/// Maximum allowed time without an acknowledged write. No server restarts in this check.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Changes two of them under load, then to a value that servers refuse, and back.

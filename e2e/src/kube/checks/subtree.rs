@@ -1,4 +1,4 @@
-//! A large subtree is deleted by mistake, and comes back from the backup while clients write beside it.
+//! Deletes a large subtree and restores it from a backup while other clients keep writing.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -19,13 +19,13 @@ use crate::peers::{tree, wait_for};
 
 const NODES: usize = 100_000;
 
-/// Operations in one multi.
+/// Number of operations per `multi` request.
 const AT_ONCE: usize = 1000;
 
-/// `flags` of nodes with a number.
+/// The create flag of a persistent sequential znode.
 const SEQUENTIAL: i32 = 2;
 
-/// Longest time in which the other clients may get no write through.
+/// Maximum allowed time without an acknowledged write for the other clients.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) fn comes_back(bench: &Bench<'_>) -> Result<String> {

@@ -1,5 +1,5 @@
-//! An ensemble with TLS by the operator's own authority: clients that know it are served, others are not,
-//! and a new certificate comes to all servers without a restart and without a closed connection.
+//! Tests TLS with the operator's built-in CA. Only clients that trust the CA can connect. A renewed certificate must
+//! reach all servers without a restart or a closed connection.
 
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
@@ -25,23 +25,23 @@ const ENSEMBLE: &str = "secure";
 /// Secret with the certificate of the servers.
 const SECRET: &str = "secure-tls";
 
-/// Port for clients with TLS.
+/// The TLS client port.
 pub(super) const SECURE_PORT: u16 = 2281;
 
 /// Port on which servers elect a leader.
 const ELECTION_PORT: u16 = 3888;
 
-/// Time-out of the sessions, and the longest wait for a reply.
+/// Session timeout, also used as the reply timeout.
 pub(super) const SESSION: Duration = Duration::from_secs(20);
 
-/// How long the Service may take to lead somewhere.
+/// Timeout for the Service to route to a ready pod.
 const CONNECT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Until all servers show a new certificate: the operator looks every half a minute, and a kubelet brings
-/// what is in a Secret within some two minutes.
+/// Timeout for all servers to present the renewed certificate. The operator reconciles every 30 s, and a kubelet
+/// updates a mounted Secret within about two minutes.
 const RENEWED_LIMIT: Duration = Duration::from_secs(240);
 
-/// Between two looks at what the servers show.
+/// Polling interval for the certificates that the servers present.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
 /// A session stays open on each server while the certificate is replaced.

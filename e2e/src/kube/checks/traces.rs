@@ -1,4 +1,4 @@
-//! Traces of an ensemble and of the operator reach a collector outside of the pods.
+//! Tests that the servers and the operator export traces to a collector outside the pods.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::kube::zke::pod_name;
 use crate::kube::{connect, repository_file};
 use crate::peers::Client;
 
-/// Until spans of all have come: they are sent every few seconds.
+/// Timeout for spans from all components to arrive. Spans are exported every few seconds.
 const COME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Names the collector to both, and takes it away again.

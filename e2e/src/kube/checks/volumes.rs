@@ -1,5 +1,5 @@
-//! Volumes grow under a write load: not where their class does not let them, one at a time where it
-//! does, and no server is restarted for it.
+//! Tests volume expansion under a write load. It is refused if the storage class forbids it. Otherwise the volumes grow
+//! one at a time, without a server restart.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,27 +16,27 @@ use crate::kube::load::Load;
 use crate::kube::zke::{Zke, condition, pod_name};
 use crate::peers::wait_for;
 
-/// A namespace of its own: volumes that have grown cannot shrink again.
+/// A dedicated namespace, because expanded volumes cannot shrink again.
 const NAMESPACE: &str = "quorate-e2e-volumes";
 
-/// A class like the default one, that lets no volume grow at first.
+/// A copy of the default storage class that initially forbids volume expansion.
 const CLASS: &str = "quorate-e2e-fixed";
 
-/// Marks the class that claims get when they name none.
+/// The annotation that marks the default storage class.
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 const WRITERS: usize = 2;
 
-/// Acknowledgements before and after.
+/// Number of acknowledged writes to wait for before and after the expansion.
 const WARM: usize = 100;
 
-/// Until the operator says that it cannot.
+/// Timeout for the operator to report that the volumes cannot be expanded.
 const REFUSED_LIMIT: Duration = Duration::from_secs(60);
 
-/// Three volumes, one after the other, and the StatefulSet.
+/// Timeout for expanding three volumes sequentially and updating the StatefulSet.
 const GROWN_LIMIT: Duration = Duration::from_secs(300);
 
-/// How long writes may stay away: nothing of this concerns them.
+/// Maximum allowed time without an acknowledged write. Volume expansion should not affect writes.
 const GAP_LIMIT: Duration = Duration::from_secs(2);
 
 /// From 1Gi to 2Gi.

@@ -1,5 +1,5 @@
-//! Everything that an operator does with voters and observers, one wish after the other, while something
-//! makes its life hard: each comes true, and no two voters are away at once.
+//! Applies a fixed sequence of spec changes that restart and scale voters and observers, while the caller injects
+//! faults. Each change must converge, and at most one voter may be unavailable at a time.
 
 use std::time::{Duration, Instant};
 
@@ -15,15 +15,15 @@ use crate::kube::load::Load;
 use crate::kube::zke::{condition, is_true, pod_name};
 use crate::peers::wait_for;
 
-/// Until one wish is true: each end of an operator costs the time of a Lease.
+/// Timeout for one spec change to converge. Each operator exit adds one Lease duration.
 const WISH_LIMIT: Duration = Duration::from_secs(420);
 
-/// How long writes may stay away when a leader is restarted.
+/// Maximum allowed time without an acknowledged write, including leader restarts.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 const WRITERS: usize = 2;
 
-/// Number of voters, number of observers, `tickTime`.
+/// The specs to apply in order, as (voters, observers, `tickTime`).
 const WISHES: [(u8, usize, &str); 7] = [
     (3, 3, "2000"),
     (3, 3, "2500"),
@@ -89,7 +89,7 @@ pub(super) fn under_load(
     ))
 }
 
-/// How far a wish has come.
+/// The convergence state of a spec change.
 enum State {
     True,
     NotYet(String),

@@ -1,4 +1,4 @@
-//! The owner of an old ensemble, when it returns during or after a migration.
+//! Simulates the old ensemble's chart or operator reverting its objects during or after a migration.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Origin, SERVERS};
 use crate::kube::Kubectl;
 
-/// What the owner wants.
+/// The simulated owner of the old ensemble, with the StatefulSet spec that it restores.
 pub(in crate::kube) struct Owner<'a> {
     kubectl: &'a Kubectl,
     namespace: &'a str,

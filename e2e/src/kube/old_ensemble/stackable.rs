@@ -1,5 +1,5 @@
-//! What is special in the arrangement of Stackable's operators: TLS between the servers with a certificate for each
-//! pod, one client port with and without TLS, and a Service that selects by a label which pods get after they start.
+//! Specifics of the Stackable layout: peer TLS with a certificate per pod, one client port for both TLS and plaintext,
+//! and a Service that selects on a label added after the pods start.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -19,13 +19,13 @@ const SECRET: &str = "old-certificates";
 
 const LIFETIME: Duration = Duration::from_hours(24 * 90);
 
-/// The label of the pods that have mounted the volume of the listener.
+/// The label that marks pods that have mounted the listener volume.
 const MOUNTED: &str = "listener.stackable.tech/mnt.0123456789abcdef";
 
-/// Between two looks for pods without that label.
+/// Polling interval for pods that lack the `MOUNTED` label.
 const LABEL_POLL: Duration = Duration::from_secs(1);
 
-/// Lines of `zoo.cfg`.
+/// The `zoo.cfg` lines of the Stackable layout.
 pub(super) const SETTINGS: [&str; 17] = [
     "tickTime=3000",
     "initLimit=5",
@@ -46,7 +46,7 @@ pub(super) const SETTINGS: [&str; 17] = [
     "ssl.quorum.trustStore.location=/tls/ca.pem",
 ];
 
-/// Lines of the pod's script: its own certificate, and short DNS caches at each start.
+/// Startup script lines that select the pod's own certificate and shorten the JVM's DNS cache TTLs.
 pub(super) const BEFORE_JAVA: &str = "cp /tls/$HOSTNAME.pem /data/pod.pem\n\
     first='-Dsun.net.inetaddr.ttl=5 -Dsun.net.inetaddr.negative.ttl=0'\n";
 

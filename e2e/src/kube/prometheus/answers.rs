@@ -1,4 +1,4 @@
-//! What Prometheus answers.
+//! Parses responses of the Prometheus HTTP API.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use serde::de::DeserializeOwned;
 /// One series of an instant vector, or a scalar without labels.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::kube) struct Sample {
-    /// Its labels.
+    /// The labels of the series.
     pub(in crate::kube) labels: BTreeMap<String, String>,
-    /// Its value, which may be no number.
+    /// The sample value, which may be NaN.
     pub(in crate::kube) value: f64,
 }
 
-/// An alert that is not inactive.
+/// A pending or firing alert.
 #[derive(Debug, Clone, Deserialize)]
 pub(in crate::kube) struct Alert {
-    /// Its labels, the name and the severity among them.
+    /// The alert's labels, including its name and severity.
     pub(in crate::kube) labels: BTreeMap<String, String>,
     /// `pending` or `firing`.
     pub(in crate::kube) state: String,

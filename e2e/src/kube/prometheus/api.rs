@@ -1,4 +1,4 @@
-//! The HTTP API of Prometheus.
+//! A minimal client for the Prometheus HTTP API.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use url::form_urlencoded;
 
 use crate::plain_http;
 
-/// How long an answer may take.
+/// Timeout for one response.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 16 << 20;
 
 /// Fetches a page.

@@ -1,4 +1,4 @@
-//! The configuration that is shipped, with files in the place of the discovery by Kubernetes.
+//! Rewrites the shipped Prometheus configuration to use file-based instead of Kubernetes service discovery.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,15 +9,15 @@ use serde_json::{Map, Value, json};
 
 use crate::monitoring;
 
-/// How often a file of targets is looked at, should the kernel not tell that it has changed.
+/// Interval at which Prometheus rereads a target file, in case it misses a change notification.
 const REFRESH: &str = "5s";
 
-/// One job of the configuration: which pods it scrapes, and the file to write them into.
+/// A scrape job: the pods that it selects, and the file that lists them as targets.
 #[derive(Debug, Clone)]
 pub(super) struct Job {
-    /// Selects the pods by their labels.
+    /// Label selector of the pods.
     pub(super) selector: String,
-    /// Where Prometheus looks for targets.
+    /// The target file that Prometheus reads.
     pub(super) file: PathBuf,
 }
 

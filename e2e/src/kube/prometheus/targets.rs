@@ -1,4 +1,4 @@
-//! Pods as targets, with the labels that Prometheus' discovery by Kubernetes gives to them.
+//! Writes pods as Prometheus targets, with the meta labels that Kubernetes service discovery would attach.
 
 use std::fs;
 use std::sync::Arc;
@@ -12,16 +12,17 @@ use serde_json::{Map, Value, json};
 use super::config::Job;
 use crate::kube::Kubectl;
 
-/// Between two looks at the pods. The discovery of Kubernetes hears of a change at once, scrapes are rarer.
+/// Polling interval for the pods. Real service discovery sees changes at once, but this is shorter than the scrape
+/// interval.
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
 
-/// Between two looks at whether to end.
+/// Interval at which the polling thread checks the stop flag.
 const STOP_PAUSE: Duration = Duration::from_millis(250);
 
-/// Before the name of each label that discovery gives.
+/// Prefix of the meta labels of Kubernetes service discovery.
 const META: &str = "__meta_kubernetes_";
 
-/// Writes the targets of all jobs anew whenever pods change, until it is dropped.
+/// Rewrites the target files of all jobs whenever the pods change, until dropped.
 #[derive(Debug)]
 pub(super) struct Discovery {
     stop: Arc<AtomicBool>,

@@ -1,4 +1,4 @@
-//! The realm in which kazoo's tests log in by Kerberos, as its `init_krb5.sh` makes one.
+//! Sets up the Kerberos realm for kazoo's tests, as kazoo's `init_krb5.sh` does.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,14 +8,14 @@ use anyhow::Result;
 
 use crate::peers::kdc::{Clock, Kdc};
 
-/// The name that the tests have for it.
+/// The realm name that kazoo's tests expect.
 const NAME: &str = "KAZOOTEST.ORG";
 
-/// A KDC, and the files that the tests look for.
+/// A KDC, and the files that kazoo's tests expect.
 #[derive(Debug)]
 pub(super) struct Realm {
     kdc: Kdc,
-    /// Where `kinit` is, which the tests call by name.
+    /// The directory with `kinit`, which the tests run from the `PATH`.
     pub(super) programs: PathBuf,
 }
 

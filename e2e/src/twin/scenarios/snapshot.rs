@@ -1,5 +1,5 @@
-//! A snapshot for counters at their end: 2^31 creations are too many for a test. The layout is that of Apache's
-//! `FileSnap` and `DataTree`.
+//! Builds a snapshot with a child counter near overflow, because a test cannot create 2^31 znodes. The format is that
+//! of Apache's `FileSnap` and `DataTree`.
 
 /// A snapshot with the nodes that are always there, and `/o`, which claims to have had `counter` children.
 pub(super) fn with_counter(counter: i32) -> Vec<u8> {

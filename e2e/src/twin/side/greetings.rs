@@ -1,4 +1,4 @@
-//! The greeting of a connection, and the answer to it.
+//! The session handshake: encodes the connect request and decodes the response.
 
 use anyhow::{Result, bail};
 

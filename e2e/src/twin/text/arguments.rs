@@ -1,14 +1,14 @@
-//! The arguments of one line: values, with and without a name.
+//! Parses and prints the positional and named arguments of a script line.
 
 use std::fmt::Write;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// From this length on, a run of one letter is printed as `x*LENGTH`.
+/// Minimum length at which a run of one letter is printed as `x*LENGTH`.
 const RUN_MIN: usize = 10;
 
-/// One value.
+/// An argument value: a bare word, a quoted string or a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Value {
     Bare(String),
@@ -63,7 +63,7 @@ fn hex(pair: &str) -> Option<u8> {
     u8::from_str_radix(pair, 16).ok()
 }
 
-/// The arguments that nobody has taken yet.
+/// The arguments of a line that have not been consumed yet.
 #[derive(Debug)]
 pub(super) struct Arguments(Vec<(Option<String>, Value)>);
 

@@ -1,4 +1,4 @@
-//! A request as a line: the name of its operation, and the fields that differ from their defaults.
+//! Parses and prints a request as one line: the operation name, and the fields that differ from their defaults.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -10,14 +10,14 @@ use super::arguments::{Arguments, Value, print, print_hex};
 use crate::twin::ops::{self, OPEN};
 use crate::twin::request::{Acls, Data, Field, Paths, Request, Text};
 
-/// The field that has no name in the text, and no default.
+/// The only positional field of a request line. It has no default.
 const PATH: &str = "path";
 
-/// An operation.
+/// The text syntax of an operation: its name, field names and default values.
 struct Operation {
-    /// As in Apache's `ZooDefs.OpCode`.
+    /// The name in Apache's `ZooDefs.OpCode`.
     name: &'static str,
-    /// The names of the fields, between spaces.
+    /// The field names, separated by spaces.
     fields: &'static str,
     defaults: Request,
 }

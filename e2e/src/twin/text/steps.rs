@@ -1,4 +1,4 @@
-//! A step as text: a line at the left margin, and for requests the indented lines below it.
+//! Parses and prints a script step: an unindented line, followed by indented lines for further requests.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Garbage on every port, and kills at random points of a write load.
+//! Tests malformed frames on every port, and kills at random moments under a write load.
 
 use anyhow::Result;
 use quorate_e2e::faults::garbage;

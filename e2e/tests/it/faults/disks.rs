@@ -1,4 +1,4 @@
-//! Damaged files and failing calls of a disk.
+//! Tests recovery from corrupt files and disk I/O errors.
 
 use anyhow::Result;
 use quorate_e2e::disk_faults::{self, Arguments};

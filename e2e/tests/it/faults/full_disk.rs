@@ -1,4 +1,4 @@
-//! A disk that is full: the server says which file, ends, and loses nothing that it acknowledged.
+//! Tests a full disk: the server names the file, exits, and loses no acknowledged write.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -10,10 +10,10 @@ use quorate_e2e::lab::load::Load;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Settings};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 
-/// How long it may take to fill the disk, and to notice.
+/// Timeout for the disk to fill and the server to exit.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A small disk in memory; needs root.
+/// A small tmpfs. Mounting it requires root.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {

@@ -1,4 +1,4 @@
-//! What clients of ensembles under faults saw is linearizable.
+//! Tests that client histories are linearizable under faults.
 
 use anyhow::{Result, ensure};
 use quorate_e2e::histories::{self, Arguments};

@@ -1,4 +1,4 @@
-//! What clients and strangers can make a server hold.
+//! Tests that a server keeps serving at all its resource limits, and releases the resources afterwards.
 
 use anyhow::Result;
 use quorate_e2e::limits::{self, Plan};

@@ -1,4 +1,4 @@
-//! Expensive clients and sick servers do not stop the ensemble.
+//! Tests that expensive requests and gray failures do not stop the ensemble.
 
 use anyhow::Result;
 use quorate_e2e::gray::{self, Failure, Role};

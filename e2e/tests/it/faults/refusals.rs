@@ -1,4 +1,4 @@
-//! What a server must not start on: it says what is wrong, ends, and changes nothing.
+//! Tests invalid configurations and data directories: the server must report the problem, exit, and modify nothing.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use quorate_e2e::peers::{Ensemble, Kind, Server, Settings};
 
 use crate::interop::write_some;
 
-/// How long a server may take to find out that it cannot start.
+/// Timeout for a server to exit with a startup error.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Starts the server and expects it to give up, naming each of `words`.

@@ -1,5 +1,5 @@
-//! Four-letter words and HTTP commands: the same questions to Apache's server and to ours, with the
-//! same clients connected. Numbers, ids and dates differ; everything around them must not.
+//! Compares the four-letter words and HTTP admin commands of Apache and Quorate, with the same clients connected. Only
+//! numbers, ids and dates may differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -13,16 +13,16 @@ use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
-/// Words whose answers must have the same shape, line by line.
+/// Four-letter words whose responses must have the same structure, line by line.
 const WORDS: [&str; 15] = [
     "ruok", "isro", "srvr", "stat", "cons", "conf", "dirs", "dump", "wchs", "wchc", "wchp", "hash",
     "gtmk", "crst", "srst",
 ];
 
-/// Commands whose answers must have the same members.
+/// HTTP commands whose JSON responses must have the same fields.
 const COMMANDS: [&str; 24] = [
     "configuration",
     "connections",
@@ -50,7 +50,7 @@ const COMMANDS: [&str; 24] = [
     "snapshot",
 ];
 
-/// What a server answered, by what it was asked.
+/// A server's responses, keyed by command.
 type Answers = BTreeMap<String, String>;
 
 /// Asks a server alone everything, while a client with an ephemeral and two watches is connected.

@@ -1,4 +1,4 @@
-//! The same requests leave the same lines in the audit logs of Apache's server and of ours.
+//! Tests that the same requests produce the same audit log lines on Apache and Quorate.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use zk_wire::{Acl, Id};
 
 use super::{LIMIT, SEQUENTIAL};
 
-/// What Apache calls the end of an ephemeral.
+/// Apache's audit operation name for the deletion of an ephemeral znode when its session ends.
 const EPHEMERAL_GONE: &str = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
 
 fn create(path: &str, flags: i32, acl: Acl) -> CreateRequest {

@@ -1,4 +1,4 @@
-//! Backups of real servers, in real object stores.
+//! Tests backup and restore with real servers and real object stores.
 
 mod histories;
 mod link;
@@ -12,7 +12,7 @@ use quorate_e2e::peers::tree::{self, Tree};
 use quorate_e2e::peers::{Ensemble, Kind, Server, Settings, quorate};
 use quorate_e2e::shell;
 
-/// A backup, with the variables of its store.
+/// A backup's URL, and the environment variables that configure its object store.
 struct Backup {
     url: String,
     variables: Vec<(&'static str, String)>,

@@ -1,5 +1,5 @@
-//! `quorate cli` beside Apache's zkCli: the same lines typed into both, each on a fresh server of
-//! ours, and the output compared command by command.
+//! Compares `quorate cli` with Apache's zkCli. Both run the same script against a fresh Quorate server, and their
+//! output is compared command by command.
 
 use std::fs;
 use std::io::Write;
@@ -10,11 +10,11 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use quorate_e2e::peers::{Ensemble, Kind, Settings, apache, quorate};
 
-/// Printed between two commands, to tell their outputs apart.
+/// A command inserted between the script's commands, whose fixed output separates their outputs.
 const MARK: &str = "printwatches";
 const MARK_OUTPUT: &str = "printwatches is on";
 
-/// What is typed.
+/// The commands that both shells run.
 const SCRIPT: &str = r#"
 whoami
 ls /
@@ -165,7 +165,7 @@ deleteall /w
 deleteall /a
 "#;
 
-/// What came of the script: the output of each line, and the exit code.
+/// The result of running the script: the output of each command, and the exit code.
 type Typed = (Vec<(String, Vec<String>)>, Option<i32>);
 
 /// Runs `command` with the script typed into it.

@@ -1,4 +1,4 @@
-//! Clients that others wrote, against our servers.
+//! Runs third-party client libraries against Quorate servers.
 
 use anyhow::Result;
 use quorate_e2e::peers::{Ensemble, Kind, Settings, programs};

@@ -1,4 +1,4 @@
-//! Data directories change hands between Apache's server and ours.
+//! Tests that Apache and Quorate can each start from the other's data directory.
 
 use anyhow::Result;
 use quorate_e2e::peers::{Ensemble, Kind, Settings, tree};

@@ -1,7 +1,7 @@
-//! Ensembles of servers that write their members to the data volume: they form on somebody's word, grow
-//! by servers that are in no list, shrink, and disks of earlier times do not bring back what was.
+//! Tests ensembles that store their membership on the data volume. They bootstrap on request, grow by joining servers
+//! that are not yet members, and shrink. A stale disk must not bring back an old state.
 //!
-//! All servers have the same ports and addresses of their own on loopback, as pods have.
+//! Like pods, all servers use the same ports, each on its own loopback address.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -19,18 +19,18 @@ use serde_json::{Value, json};
 
 use super::LIMIT;
 
-/// How long a server is watched that must not come to serve.
+/// Observation period for a server that must not start serving.
 const WATCHED: Duration = Duration::from_secs(4);
 
-/// How long an answer of the admin port may take.
+/// Timeout for an admin request.
 const ANSWER_MAX: Duration = Duration::from_secs(40);
 
-/// Most bytes of an answer that are read.
+/// Maximum response size in bytes.
 const ANSWER_LEN_MAX: u64 = 1 << 20;
 
 const ENSEMBLE: &str = "formation-test";
 
-/// The ports of every server.
+/// The ports, which are the same for every server.
 #[derive(Clone, Copy)]
 struct Ports {
     client: u16,
@@ -39,7 +39,7 @@ struct Ports {
     admin: u16,
 }
 
-/// One server as a pod: its volume, and its process.
+/// A server that imitates a pod, with a volume and a process.
 struct Pod {
     id: u8,
     ports: Ports,
@@ -157,7 +157,7 @@ impl Pod {
     }
 }
 
-/// Servers 1 to 4, by id less one.
+/// The test fixture: servers 1 to 4, indexed by id minus one.
 struct Place {
     pods: Vec<Pod>,
     directory: tempfile::TempDir,

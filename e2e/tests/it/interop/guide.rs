@@ -1,4 +1,5 @@
-//! Configurations as Apache's guides and sample files write them: our server makes of each what Apache's makes.
+//! Tests that Quorate treats the example configurations from Apache's guides and sample files the same way as Apache
+//! does.
 
 mod doors;
 mod forms;
@@ -20,14 +21,13 @@ use self::forms::{Form, Outcome};
 use self::here::Here;
 use self::shared::Shared;
 
-/// How long a server may take to serve, to look for others, or to end.
+/// Timeout for a server to start serving, start an election, or exit.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long one that serves may take to answer as it is to.
+/// Timeout for a running server to give the expected response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 
-/// Servers that are tried at once. Each waits for its disk and for the test now and then, and a small machine has
-/// two cores.
+/// Number of servers tested concurrently. Each spends some time waiting, but a small machine has only two cores.
 const AT_ONCE: usize = 4;
 
 /// Starts a server with a form, in `home`.

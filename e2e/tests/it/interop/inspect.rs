@@ -1,4 +1,4 @@
-//! `quorate inspect` beside Apache's tools, on the files of either server.
+//! Compares the output of `quorate inspect` with Apache's tools, on files written by either server.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Kazoo, Apache's Java client and Apache's servers log in by Kerberos, with a real KDC.
+//! Tests Kerberos authentication of kazoo, Apache's Java client and Apache servers, with a real KDC.
 
 use std::fs;
 use std::path::Path;
@@ -13,10 +13,10 @@ use super::turns;
 
 const REALM: &str = "EXAMPLE.COM";
 
-/// Whom clients ask for on loopback.
+/// The service principal that clients request on loopback.
 const SERVICE: &str = "zookeeper/localhost";
 
-/// How long a server may take to log a refusal.
+/// Timeout for a server to log a rejected login.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
 /// What names the files of a server that shows or takes tickets.
@@ -37,7 +37,7 @@ fn section(name: &str, keytab: &Path, principal: &str) -> String {
     )
 }
 
-/// A realm, and a server in it.
+/// A KDC, and a server that authenticates clients of its realm.
 struct Setup {
     kdc: Kdc,
     ensemble: Ensemble,

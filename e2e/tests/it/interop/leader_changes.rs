@@ -1,4 +1,4 @@
-//! Clients of servers that stay notice nothing when leaders come and go.
+//! Tests that leader changes are invisible to clients of the servers that stay up.
 
 use anyhow::Result;
 use quorate_e2e::progress::Progress;

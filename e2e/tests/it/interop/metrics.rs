@@ -1,5 +1,5 @@
-//! Rules and dashboards that name Apache's metrics find them here: what a leader and a follower of Apache's
-//! count is on the page of ours under the same names.
+//! Tests that Quorate exports the metrics of an Apache leader and follower under the same names, so that existing rules
+//! and dashboards keep working.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ fn is_absent(name: &str) -> bool {
     .any(|set| name.ends_with(set) && name != "quorum_ack_latency")
 }
 
-/// What is shown of each namespace, as far as it is reported from the start.
+/// The per-namespace metric sets that are reported from startup.
 const NAMESPACE_SETS: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
 
 /// Adds the names that an answer of `mntr` has, as Prometheus sees them: a summary is one name there.

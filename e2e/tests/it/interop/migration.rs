@@ -1,4 +1,4 @@
-//! New servers take the votes of Apache's, whose members are static, from other addresses.
+//! Tests moving the votes of an Apache ensemble with static membership to Quorate servers at different addresses.
 
 use std::time::Duration;
 

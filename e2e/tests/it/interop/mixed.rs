@@ -1,4 +1,4 @@
-//! Apache's servers and ours in one ensemble.
+//! Tests ensembles that mix Apache and Quorate servers.
 
 use std::net::{Ipv4Addr, TcpStream};
 

@@ -1,5 +1,4 @@
-//! Observers that follow followers (`observerMasterPort`): of either kind, behind masters of either
-//! kind.
+//! Tests observers that sync from followers (`observerMasterPort`), with Apache and Quorate in either role.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -9,7 +8,7 @@ use quorate_e2e::peers::{Ensemble, Kind, Settings, four_letter, ports, wait_for}
 
 use super::{equal_trees, write_some};
 
-/// Voters; the rest of the servers observe.
+/// Number of voters. The remaining servers are observers.
 const VOTERS: u8 = 3;
 
 /// Waits until the leader has `followers`, and one of the given numbers of observers. The others follow a master.

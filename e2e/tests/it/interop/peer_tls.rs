@@ -1,4 +1,4 @@
-//! TLS between servers of both kinds, and the way to it without stopping.
+//! Tests peer TLS between Apache and Quorate servers, and enabling it without downtime.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -16,7 +16,7 @@ use super::{equal_trees, turns, write_some};
 
 const KINDS: [Kind; 3] = [Kind::Apache, Kind::Quorate, Kind::Quorate];
 
-/// How long a server may take to notice new files.
+/// Timeout for a server to reload changed certificate files.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
 struct Keys {

@@ -1,4 +1,4 @@
-//! Reconfigurations of ensembles of ours with Apache's servers in them, and the other way round.
+//! Tests reconfiguration of mixed Apache and Quorate ensembles.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -16,7 +16,7 @@ use zk_wire::client::request::ReconfigRequest;
 use super::cli::{ours, zkcli};
 use super::{LIMIT, equal_trees, write_some};
 
-/// How long a change of roles may take on a busy machine.
+/// Timeout for a role change to take effect on a busy machine.
 const SETTLE: Duration = Duration::from_secs(60);
 
 fn settings() -> Settings {

@@ -1,4 +1,4 @@
-//! Subtrees that are restored into an ensemble with Apache's servers.
+//! Tests restoring a subtree into an ensemble that includes Apache servers.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! Local sessions, sessions that move, and read-only mode: the same scenario on three servers of Apache
-//! and on three of ours, line by line. The scenarios stay away from what differs on purpose.
+//! Compares local sessions, moved sessions and read-only mode. Each scenario runs on three Apache servers and three
+//! Quorate servers, and the results are compared line by line. The scenarios avoid intentional differences.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use zk_wire::client::{ConnectResponse, MultiOp, Request};
 
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// What happened, one line each.
+/// The recorded results of a scenario, one line per event.
 type Scenario = Vec<String>;
 
 fn settings(extra: &[&str], properties: &[&str]) -> Settings {

@@ -1,4 +1,4 @@
-//! Key stores of Java, made by keytool: Apache's client and servers and ours live on the same ones.
+//! Tests that Quorate works with the same `keytool` key stores as Apache's client and servers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use super::{equal_trees, write_some};
 
 const PASSWORD: &str = "changeit";
 
-/// How long a server may take to notice new files.
+/// Timeout for a server to reload changed key stores.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
 /// Runs keytool in `directory`.

@@ -1,4 +1,4 @@
-//! Kazoo and Apache's Java client talk TLS with our server: identities, refusals, renewal under load.
+//! Tests client TLS with kazoo and Apache's Java client: identities, rejected certificates, and renewal under load.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -14,7 +14,7 @@ use rcgen::{
 };
 use tempfile::TempDir;
 
-/// How long the server may take to notice new files, or to log a refusal.
+/// Timeout for the server to reload changed certificate files, or to log a rejection.
 const NOTICE_LIMIT: Duration = Duration::from_secs(20);
 
 /// A certificate authority.
@@ -52,7 +52,7 @@ impl Authority {
     }
 }
 
-/// One server with TLS on both its ports, and the files of its clients.
+/// One server with TLS on both of its ports, and the certificate files of its clients.
 struct Setup {
     ensemble: Ensemble,
     directory: TempDir,

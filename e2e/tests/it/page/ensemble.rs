@@ -1,4 +1,4 @@
-//! An ensemble of three on the page, while leaders come and go.
+//! Tests the web UI's view of a three-server ensemble during leader changes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{LIMIT, SESSION, check_quiet, check_width, long_sessions, open};
 
-/// A change of leaders is on the page this long after it is in the server.
+/// Maximum delay before the web UI shows a leader change.
 const SOON: Duration = Duration::from_secs(3);
 
 fn start() -> Result<Ensemble> {

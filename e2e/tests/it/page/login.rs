@@ -1,4 +1,4 @@
-//! Who sees what.
+//! Tests login and access control in the web UI.
 
 use anyhow::{Result, ensure};
 use quorate_e2e::browser::Browser;

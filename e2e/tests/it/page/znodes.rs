@@ -1,4 +1,5 @@
-//! The znode browser: ACLs hold, names and data are text and nothing else, and a keyboard is enough.
+//! Tests the web UI's znode browser: ACLs are enforced, names and data are rendered only as text, and it is usable with
+//! a keyboard alone.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use super::{alone_with, check_quiet, check_width, log_in, open};
 const HOSTILE_NAME: &str = "<img src=x onerror=document.title='hacked'>";
 const HOSTILE_DATA: &str = "<script>document.title='hacked'</script>";
 
-/// The digest of `super:pw`, of which the tests know no other.
+/// The digest identity of `super:pw`, the only one that these tests have.
 const ONE: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
 fn create_for(client: &mut Client, path: &str, data: &[u8], id: Id) -> Result<()> {

@@ -1,4 +1,4 @@
-//! A certificate that somebody else keeps, and has forgotten to renew.
+//! Tests the `ZkCertificateExpiring` alert with an externally managed certificate that is not renewed in time.
 
 use std::time::{Duration, Instant};
 
@@ -20,17 +20,17 @@ const SECRET: &str = "expiring-certificate";
 
 const WRITERS: usize = 1;
 
-/// For how long it has to be so.
+/// The `for` duration of `ZkCertificateExpiring`.
 const EXPIRING_FOR: Duration = Duration::from_secs(15 * 60);
 
-/// Until a kubelet brings what is in a Secret, and the server has looked.
+/// Timeout for the kubelet to update the mounted Secret, and for the server to reload it.
 const RENEWED_WITHIN: Duration = Duration::from_secs(180);
 
-/// Of the certificate of which a twentieth is left.
+/// Age of the expiring certificate, which has 5% of its lifetime left.
 const LIVED: Duration = Duration::from_secs(95 * 3600);
 const LEFT: Duration = Duration::from_secs(5 * 3600);
 
-/// Of the one in its place.
+/// Lifetime of the renewed certificate.
 const RENEWED: Duration = Duration::from_secs(100 * 3600);
 
 /// Both severities fire after their quarter of an hour, and end when the servers have the renewed one.

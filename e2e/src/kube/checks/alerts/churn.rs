@@ -1,4 +1,4 @@
-//! The leader is killed four times in ten minutes.
+//! Tests the `ZkElectionChurn` alert by killing the leader four times within ten minutes.
 
 use std::time::{Duration, Instant};
 
@@ -9,18 +9,18 @@ use crate::cluster::foreign_kubeconfig;
 use crate::kube::checks::Bench;
 use crate::kube::load::Load;
 
-/// One, since each of its writes is read from each pod at the end.
+/// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
 const KILLS: u32 = 4;
 
-/// From one death to the next, so that the four are within ten minutes.
+/// Interval between leader kills, so that all four fall within ten minutes.
 const PAUSE: Duration = Duration::from_secs(120);
 
-/// The rule counts what was in a quarter of an hour.
+/// The time window over which the alerting rule counts elections.
 const WINDOW: Duration = Duration::from_secs(15 * 60);
 
-/// Writes between two deaths.
+/// Number of writes between two leader kills.
 const BETWEEN: usize = 200;
 
 /// The alert fires after the third or fourth, and ends when they are a quarter of an hour ago.

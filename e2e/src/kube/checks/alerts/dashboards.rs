@@ -1,5 +1,5 @@
-//! Every query of the rules' recordings and of the dashboards, and those that others wrote for Apache's servers,
-//! is answered by a live Prometheus while the cluster works.
+//! Tests that a live Prometheus returns data for every recording rule and dashboard query, including third-party
+//! queries written for Apache ZooKeeper.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -20,24 +20,24 @@ use crate::peers::{Client, wait_for};
 
 const WRITERS: usize = 2;
 
-/// Until a piece of work has come true.
+/// Timeout for the operator to roll out a spec change.
 const WORK_LIMIT: Duration = Duration::from_secs(420);
 
-/// Until a scrape has seen what was done.
+/// Timeout for the effect of an action to appear in a scrape.
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
 
-/// Between two looks: a scrape brings something new every half a minute.
+/// Polling interval for the queries. Targets are scraped every 30 s.
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
 
-/// Connections that each server lets an address have.
+/// The `maxClientCnxns` setting: maximum connections per client address on each server.
 const CONNECTIONS_MAX: usize = 10;
 
-/// How many are opened: more than six servers take.
+/// Number of connections to open, which exceeds the combined limit of six servers.
 const CROWD: usize = 80;
 
 const SESSION: Duration = Duration::from_secs(10);
 
-/// A query that was not answered yet.
+/// A PromQL query that has not returned data yet.
 #[derive(Debug)]
 struct Query {
     place: String,

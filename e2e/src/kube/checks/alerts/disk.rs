@@ -1,4 +1,4 @@
-//! The disk of a voter fills. Its volume is a small file system of its own, of memory.
+//! Tests the `ZkDiskWillFill` alert by filling a voter's volume, which is replaced by a small tmpfs.
 
 use std::time::{Duration, Instant};
 
@@ -16,10 +16,10 @@ use crate::peers::wait_for;
 
 const WRITERS: usize = 2;
 
-/// Of the disk stays free: less than 3 %, and enough for the load while that is noticed.
+/// Free space to leave, in thousandths of the disk: under 3%, but enough for the load until the alert fires.
 const LEFT_PER_MILLE: u64 = 25;
 
-/// For how long it has to be so.
+/// The `for` duration of the critical `ZkDiskWillFill` alert.
 const FULL_FOR: Duration = Duration::from_secs(60);
 
 /// The critical alert names the pod, and ends when there is room again.

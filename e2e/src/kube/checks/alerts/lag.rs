@@ -1,4 +1,4 @@
-//! The lines to a follower and to an observer are thinner than what is written.
+//! Tests the sync lag alerts by throttling the links to a follower and an observer below the write rate.
 
 use std::time::{Duration, Instant};
 
@@ -15,21 +15,21 @@ use crate::kube::zke::pod_name;
 
 const WRITERS: usize = 3;
 
-/// Bytes of each node: with some fifty a second, several times what the line lets through.
+/// Data size of each znode. At about 50 writes per second, the load is several times the throttled bandwidth.
 const DATA_LEN: usize = 2000;
 
 const RATE: &str = "200kbit";
 
-/// The mean of five minutes has to be too high for two.
+/// Time until `ZkVoterSyncLag` fires: the five-minute average must exceed the threshold for two minutes.
 const VOTER_FOR: Duration = Duration::from_secs((5 + 2) * 60);
 
-/// The same, for five minutes.
+/// Time until `ZkObserverSyncLag` fires: the five-minute average must exceed the threshold for five minutes.
 const OBSERVER_FOR: Duration = Duration::from_secs((5 + 5) * 60);
 
-/// Until what has piled up is there, and the mean has forgotten it.
+/// Timeout for the alerts to resolve: the backlog must drain, and the average must fall again.
 const OVER_WITHIN: Duration = Duration::from_secs(7 * 60);
 
-/// Alerts that may come along: who is dropped again and again is not there to count on.
+/// Alerts that are allowed to fire. A member that is repeatedly disconnected also counts as unavailable.
 const ALONG: [&str; 4] = [
     "ZkVoterSyncLag",
     "ZkObserverSyncLag",

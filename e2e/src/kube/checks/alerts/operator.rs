@@ -1,4 +1,4 @@
-//! The operators are gone for a while.
+//! Tests the `ZkeOperatorAbsent` alert by scaling the operator's Deployment to zero.
 
 use std::time::{Duration, Instant};
 
@@ -11,13 +11,13 @@ use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
 
-/// One, since each of its writes is read from each pod at the end.
+/// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
-/// For how long it has to be so.
+/// The `for` duration of `ZkeOperatorAbsent`.
 const ABSENT_FOR: Duration = Duration::from_secs(600);
 
-/// The Deployment without replicas, until this is dropped.
+/// Keeps the operator's Deployment scaled to zero until dropped.
 struct Stopped<'a> {
     kubectl: &'a Kubectl,
     deployment: String,

@@ -1,4 +1,4 @@
-//! Half an hour of rolling restarts, of scaling and of leads that are passed on.
+//! Tests that no alert fires during 30 minutes of rolling restarts, scaling and leadership transfers.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -15,21 +15,21 @@ use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
 use crate::shell;
 
-/// One, since each of its writes is read from each pod at the end.
+/// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
 const HALF_AN_HOUR: Duration = Duration::from_secs(30 * 60);
 
-/// Until a change of all pods, or of their number, has come true.
+/// Timeout for a rolling restart or a scaling operation.
 const DONE_LIMIT: Duration = Duration::from_secs(420);
 
-/// Writes between two pieces of work.
+/// Number of writes between two maintenance operations.
 const BETWEEN: usize = 100;
 
-/// Number of voters and of observers at first.
+/// Initial number of voters and observers.
 const BEFORE: (u8, usize) = (3, 3);
 
-/// And then, one after the other.
+/// The numbers of voters and observers that the test cycles through.
 const SIZES: [(u8, usize); 4] = [(5, 3), (5, 6), (3, 6), BEFORE];
 
 /// None of the alerts fires.

@@ -1,4 +1,5 @@
-//! The object store of a backup fails for ten minutes. Four ensembles have a store each, with another fault.
+//! Tests the backup condition and alert while the object store fails for ten minutes. Four ensembles each have their
+//! own store, with a different fault.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -29,16 +30,16 @@ const FAULTS: [(&str, StoreFault); 4] = [
 
 const FAULT_TIME: Duration = Duration::from_secs(600);
 
-/// Until the condition says so: an upload is due, and a slow one times out.
+/// Timeout for the backup condition to report the fault: an upload must become due, and a slow upload must time out.
 const NOTICED_LIMIT: Duration = Duration::from_secs(360);
 
-/// For how long the condition has to be false.
+/// Time for which the backup condition must be false before the alert fires.
 const ALERT_FOR: Duration = Duration::from_secs(300);
 
-/// Longest time without a write.
+/// Maximum allowed time without an acknowledged write.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-/// An ensemble under load, and its store.
+/// An ensemble under load, its object store, and the fault to inject.
 struct Case<'a> {
     zke: Zke<'a>,
     fault: StoreFault,

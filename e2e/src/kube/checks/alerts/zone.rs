@@ -1,4 +1,5 @@
-//! A zone with a voter and an observer is cut off: its cable is pulled, and nothing in it ends.
+//! Tests the alerts for a network partition of a zone that has a voter and an observer. The zone's processes keep
+//! running.
 
 use std::time::{Duration, Instant};
 
@@ -14,17 +15,17 @@ use crate::kube::load::Load;
 use crate::kube::zke::condition;
 use crate::peers::wait_for;
 
-/// One, since each of its writes is read from each pod at the end.
+/// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
-/// For how long it has to be so.
+/// The `for` durations of `ZkQuorumAtRisk` and `ZkObserverZoneEmpty`.
 const AT_RISK_FOR: Duration = Duration::from_secs(300);
 const ZONE_EMPTY_FOR: Duration = Duration::from_secs(600);
 
-/// Alerts that the loss of a zone may bring along.
+/// Alerts that are allowed to fire during a zone outage.
 const ALONG: [&str; 2] = ["ZkQuorumAtRisk", "ZkObserverZoneEmpty"];
 
-/// A node without its cable, until this is dropped.
+/// A node that is disconnected from the network. Dropping it reconnects the node.
 struct Cut(Node);
 
 impl Drop for Cut {

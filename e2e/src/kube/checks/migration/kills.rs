@@ -1,4 +1,4 @@
-//! Kills operators and leaders during a migration, and judges the pauses of writes.
+//! Kills operators and leaders during a migration, and checks the resulting write gaps.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,20 +13,20 @@ use crate::kube::checks::faults::delete_by_force;
 use crate::kube::checks::operators::operator_pods;
 use crate::kube::watch::Watch;
 
-/// Longest time without a write while two of three voters run.
+/// Maximum allowed time without an acknowledged write while two of three voters run.
 const PAUSE_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long a leader may go on after the deletion of its pod was asked for.
+/// Maximum time that a leader may keep running after its pod's deletion was requested.
 const DEATH_LIMIT: Duration = Duration::from_secs(3);
 
-/// Between two looks whether the work is done.
+/// Interval at which the killer thread checks whether the migration has finished.
 const POLL: Duration = Duration::from_millis(200);
 
-/// One kill.
+/// A record of one injected pod kill.
 pub(super) struct Kill {
-    /// From the request to the answer of the API server.
+    /// The interval from the delete request to the API server's response.
     asked: Range<Instant>,
-    /// The pod of the leader; `None` for the operators.
+    /// Name of the killed leader pod, or `None` if the operators were killed.
     leader: Option<String>,
 }
 

@@ -1,5 +1,6 @@
-//! The old leader dies while a vote moves, and its pod cannot be scheduled until the new voter has become unready. There
-//! are no writes, so the server with the highest id wins the next election, and the old server must resolve its name.
+//! Kills the old leader while a vote is being migrated, and keeps its pod unschedulable until the new voter becomes
+//! unready. There are no writes, so the server with the highest id wins the next election, and the old server must
+//! resolve that server's name.
 
 use std::time::Instant;
 

@@ -1,7 +1,8 @@
-//! A seeded history of a real ensemble, with SNAP, TRUNC, purges, a restore, lost objects and killed agents.
+//! Backs up a real ensemble through a seeded random history with SNAP and TRUNC syncs, purges, a restore, lost objects
+//! and killed agents.
 //!
-//! A state that the agent has reported must restore exactly. Any other must restore exactly or be refused.
-//! `QUORATE_BACKUP_SEED` selects another order.
+//! Every recovery point that the agent reported must restore exactly. Any other state must either restore exactly or be
+//! rejected. `QUORATE_BACKUP_SEED` selects a different order of events.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,17 +18,17 @@ use quorate_e2e::peers::{Client, Ensemble, Kind, Process, Settings, wait_for};
 use super::{Backup, served};
 use crate::interop::{LIMIT, SEQUENTIAL};
 
-/// More transactions than a leader keeps for a DIFF.
+/// More transactions than a leader retains for a DIFF sync.
 const MANY: usize = 650;
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// The server misses so many writes, and perhaps an election after them.
+    /// The server misses this many writes, optionally followed by an election.
     Absence {
         writes: usize,
         election: bool,
     },
-    /// The leader logs a proposal alone, and misses so many writes of the next.
+    /// The leader logs a proposal that no follower receives, then misses this many writes of the next leader.
     Deposition {
         writes: usize,
     },
@@ -36,7 +37,7 @@ enum Event {
     Restore,
 }
 
-/// A state of the ensemble, and the options that select it.
+/// A past state of the ensemble, and the restore options that select it.
 struct Point {
     options: [String; 2],
     tree: Tree,

@@ -1,4 +1,4 @@
-//! An HTTP proxy for one server, as a link that is slow and breaks.
+//! An HTTP CONNECT proxy to one server that simulates a slow and unreliable link.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -10,9 +10,9 @@ use std::time::Duration;
 /// One direction of the link.
 #[derive(Default)]
 pub(super) struct Direction {
-    /// Bytes per second on each connection; 0 is unlimited.
+    /// Bandwidth limit of each connection in bytes per second; 0 is unlimited.
     pub(super) rate: AtomicU64,
-    /// The connection that carries each so-manyth byte breaks; 0 is never.
+    /// Breaks a connection after every this many bytes in total; 0 disables breaks.
     pub(super) breaks_every: AtomicU64,
     pub(super) carried: AtomicU64,
     pub(super) breaks: AtomicU64,

@@ -1,4 +1,4 @@
-//! MinIO and Azurite, on loopback and with dummy credentials.
+//! Tests backups against MinIO and Azurite, on loopback and with dummy credentials.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -20,7 +20,7 @@ use crate::interop::{LIMIT, write_some};
 
 const START_LIMIT: Duration = Duration::from_secs(90);
 const USER: &str = "dummy";
-/// Also valid as Base64, which Azure's keys are.
+/// A dummy password that is also valid Base64, as Azure account keys must be.
 const PASSWORD: &str = "dummypassword000";
 const AZURITE: &str = "azurite@3.33.0";
 

@@ -1,4 +1,4 @@
-//! Where a server shows what became of it, and what it answers there.
+//! Probes the ports and log of a server to determine its startup outcome and to query it.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -14,23 +14,23 @@ use zk_wire::properties::{self, Property};
 
 use super::forms::{Ask, Outcome};
 
-/// How long somebody may take to answer on loopback.
+/// Connect timeout on loopback.
 const DIAL_MAX: Duration = Duration::from_secs(1);
 
-/// How long a page may take, and most bytes of it that are read.
+/// Timeout and maximum response size of an HTTP request.
 const PAGE: (Duration, u64) = (Duration::from_secs(3), 1 << 20);
 
-/// The ports of one server.
+/// The ports and log through which the test observes one server.
 pub(super) struct Doors {
-    /// What it writes.
+    /// Path of the server's log.
     log: PathBuf,
-    /// What its file says.
+    /// The properties in the server's `zoo.cfg`.
     properties: Vec<Property>,
-    /// For clients; `None`: it has none without TLS.
+    /// The plaintext client address, or `None` if the server has only a TLS port.
     client: Option<SocketAddr>,
-    /// For elections, where it is a member.
+    /// The election address, if the server is a member of an ensemble.
     election: Option<SocketAddr>,
-    /// Whether it cannot serve alone.
+    /// Whether the server needs other voters for a quorum, and so stays in the LOOKING state.
     looks: bool,
 }
 

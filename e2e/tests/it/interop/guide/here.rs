@@ -1,4 +1,4 @@
-//! Hosts, ports and directories of the guides, put into a place on this machine.
+//! Rewrites the hosts, ports and directories in the guides' examples so that they work on this machine.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use quorate_e2e::peers::ports;
 
-/// Gives hosts, ports and directories of the guides a place on this machine.
+/// Maps the guides' hosts, ports and directories to loopback addresses, free ports and a temporary directory.
 pub(super) struct Here<'a> {
     home: &'a Path,
     hosts: Vec<String>,

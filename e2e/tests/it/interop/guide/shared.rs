@@ -1,5 +1,5 @@
-//! What the servers of all forms have in common: key stores as the guide has them made, and classes that the Java
-//! machine has read already.
+//! Fixtures shared by all example configurations: key stores generated as the guide describes, and a JVM class data
+//! archive that speeds up Apache's startup.
 
 use std::fs;
 use std::path::Path;
@@ -14,10 +14,10 @@ use super::forms::{self, Outcome};
 use super::{outcome, start};
 use crate::interop::stores::keytool;
 
-/// Where the guide has its stores.
+/// The directory of the key stores in the guide's examples.
 const STORES: &str = "path/to";
 
-/// The steps of the guide, for a server on the host `zoo1`.
+/// The guide's `keytool` commands, for a server on the host `zoo1`.
 const STEPS: [&str; 3] = [
     "-genkeypair -alias zoo1 -keyalg RSA -keysize 2048 -dname cn=zoo1 -keypass password -keystore keystore.jks \
      -storepass password",
@@ -25,7 +25,7 @@ const STEPS: [&str; 3] = [
     "-importcert -alias zoo1 -file zoo1.cer -keystore truststore.jks -storepass password",
 ];
 
-/// Made once for all forms.
+/// The key stores and JVM options, prepared once for all example configurations.
 pub(super) struct Shared {
     directory: TempDir,
     java_options: String,

@@ -1,12 +1,12 @@
-//! Addresses of members: several of one server, and less than one.
+//! Example configurations with multiple or incomplete addresses per server.
 //!
-//! `multiAddress.reachabilityCheckEnabled=false` is the guide's own advice for tests: Apache's servers look for each
-//! other at a port of the system otherwise.
+//! The guide recommends `multiAddress.reachabilityCheckEnabled=false` for tests. Without it, Apache servers check each
+//! other's reachability on a system port.
 
 use super::Outcome::{Ends, Looks};
 use super::{Form, form, member};
 
-/// What Apache's servers read while they parse the lines of the servers. The key in the file counts later.
+/// The system property that Apache reads while parsing `server.N` lines. The key in `zoo.cfg` only takes effect later.
 const ENABLED: &[&str] = &["zookeeper.multiAddress.enabled=true"];
 
 pub(super) const FORMS: &[Form] = &[
@@ -65,7 +65,7 @@ pub(super) const FORMS: &[Form] = &[
     },
 ];
 
-/// Each server has another of the shapes.
+/// A configuration in which each server uses a different address format.
 const SHAPES: &str = "tickTime=2000\ndataDir=/zookeeper/data\ninitLimit=5\nsyncLimit=2\n\
      multiAddress.enabled=true\nmultiAddress.reachabilityCheckEnabled=false\n\
      server.1=zoo1-net1:2888:3888|zoo1-net2:2889:3889;2188\n\

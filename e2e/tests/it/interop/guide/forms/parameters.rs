@@ -1,4 +1,4 @@
-//! The keys of the administrator's guide, chapter by chapter, with the values that it names.
+//! Example configurations with the keys and values of Apache's administrator's guide, chapter by chapter.
 
 use super::Ask::{Log, Page, Word};
 use super::Outcome::{Ends, Serves};

@@ -1,4 +1,4 @@
-//! Key stores of Java, for clients, between servers and on the admin port.
+//! Example configurations that use Java key stores for the client, peer and admin ports.
 
 use super::Ask::{Certificate, Page, PeerCertificate, Word};
 use super::Outcome::{Ends, Looks, Serves};
@@ -8,12 +8,12 @@ const OWN: &str = "subject=CN=zoo1";
 
 const SECURE: (Ask, &str) = (Certificate("secureClientPort"), OWN);
 
-/// A port that takes connections without TLS.
+/// A query that verifies that the client port accepts plaintext connections.
 const PLAIN: (Ask, &str) = (Word("srvr"), "Mode: standalone");
 
 const AMONG_SERVERS: (Ask, &str) = (PeerCertificate, OWN);
 
-/// A member of an ensemble of one, with TLS everywhere.
+/// A single-member ensemble with TLS for both clients and peers.
 pub(super) const MEMBER_ALONE: Form = Form {
     id: Some(1),
     answers: &[SECURE, AMONG_SERVERS],
