@@ -411,6 +411,9 @@ impl Peer {
         match &mut self.role {
             Role::Leading(leading) => return leading.closed(link, &mut self.local, now, out),
             Role::Learner(learner) if learner.is_link(link) => {
+                if learner.schedule_redial(now) {
+                    return Ok(());
+                }
                 // Only a direct connection says anything about the leader: an observer master can fail while the leader
                 // is fine.
                 if self.local.serving && learner.follows_leader() {

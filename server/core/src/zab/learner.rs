@@ -13,6 +13,7 @@ mod handshake;
 mod mistakes;
 mod new_leader;
 mod observer_master;
+mod redial;
 mod revalidations;
 mod serving;
 
@@ -131,6 +132,10 @@ pub(crate) struct Learner {
     differs_again_at: Mono,
     /// The observers that this follower serves; `None` unless it is acting as an observer master.
     observer_master: Option<ObserverMaster>,
+    /// Number of redials in this role.
+    redials: usize,
+    /// Time of the next redial, while the learner has no link.
+    redial_at: Option<Mono>,
 }
 
 impl Learner {
@@ -175,6 +180,8 @@ impl Learner {
             leader_supports_transfer: false,
             differs_again_at: now.mono,
             observer_master: None,
+            redials: 0,
+            redial_at: None,
         }
     }
 
@@ -209,7 +216,8 @@ impl Learner {
     pub(crate) fn deadline(&self, awake: &Awake) -> Mono {
         let silent_at = awake.judgement(self.silent_at);
         let lost_at = self.pulse.lost_at(awake).unwrap_or(silent_at);
-        self.beat_at.min(silent_at).min(lost_at)
+        let redial_at = self.redial_at.unwrap_or(silent_at);
+        self.beat_at.min(silent_at).min(lost_at).min(redial_at)
     }
 
     /// Whether this server is connected directly to the leader. If not, a lost connection only means that its observer
@@ -253,6 +261,7 @@ impl Learner {
             if self.beat_at <= now.mono {
                 self.beat(local, out);
             }
+            self.redial_if_due(local, now, out);
             return Ok(());
         };
         if local.serving && self.follows_leader() {
@@ -397,7 +406,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> VecDeque<Entry> {
         self.close_to_observers(out);
-        if link_is_open {
+        if link_is_open && self.redial_at.is_none() {
             out.push(Output::CloseLink {
                 link: self.link,
                 why: why.to_owned(),

@@ -316,3 +316,41 @@ fn one_acknowledgement_per_flush_goes_only_to_a_leader_with_heartbeats() {
         assert_eq!(s.said_to(link), acks);
     }
 }
+
+#[test]
+fn a_link_that_closes_before_the_leaders_first_packet_is_redialed() {
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    let first = connects(&mut s);
+    s.breaks(first);
+    s.run(10);
+    let second = connects(&mut s);
+    assert_ne!(second, first);
+    assert!(matches!(s.said_to(second)[..], [Packet::FollowerInfo(_)]));
+
+    // A leader that has answered is lost with its link.
+    says(&mut s, second, [Packet::LeaderInfo(Epoch(1))]);
+    s.breaks(second);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}
+
+#[test]
+fn redials_end_when_the_port_refuses_or_never_answers() {
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    let link = connects(&mut s);
+    s.breaks(link);
+    s.run(10);
+    s.breaks(s.dialed.last().unwrap().0);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    for _ in 0..8 {
+        assert_eq!(s.peer.status().state, ServerState::Following);
+        let link = connects(&mut s);
+        s.breaks(link);
+        s.run(320);
+    }
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}

@@ -65,14 +65,7 @@ fn an_ensemble_forms_and_fails_over_behind_proxies_that_start_late() {
     let mut client = Client::connect(&follower, None).unwrap();
     assert_eq!(client.create("/before", b"", 0).unwrap().error, 0);
     servers.remove(leader).kill();
-    // The first election may be lost, and then the connection closes. The session continues.
-    let session = client.session.clone();
-    wait_for("a write in the same session", || {
-        let mut resumed = Client::connect(&follower, Some(&session)).ok()?;
-        assert_eq!(resumed.session.session, session.session);
-        let reply = resumed.create("/after-", b"", 2).ok()?;
-        (reply.error == 0).then_some(())
-    });
+    assert_eq!(client.create("/after", b"", 0).unwrap().error, 0);
     wait_equal(&servers);
 }
 
