@@ -16,6 +16,10 @@ export QUORATE_PLUGIN_BIN := debug / "kubectl-quorate"
 e2e := debug / "quorate-e2e"
 xtask := debug / "xtask"
 
+# The last released commit, and the directory with its sources and binaries.
+released_commit := "ea9faa90"
+released := cache / "released-" + released_commit
+
 # Selects the optimized binaries, for tests that measure or load the servers.
 optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
 
@@ -126,6 +130,12 @@ build:
 alias harness := build
 alias plugin := build
 
+_released:
+    mkdir -p {{ released }}
+    git archive {{ released_commit }} | tar -x -C {{ released }}
+    cargo build --manifest-path {{ released }}/Cargo.toml --target-dir {{ released }}/target {{ static }} -p quorate-server -p quorate-operator
+    cp {{ released }}/target/{{ host }}/debug/quorate{,-operator} {{ released }}
+
 _xtask:
     {{ build }} --bin xtask
 
@@ -224,8 +234,8 @@ _checks binaries args:
     else just _as-root "without KUBECONFIG, the checks on a cluster" false; fi
 
 # Run the long checks on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
-e2e-long clusters="3" only="": failpoints build
-    {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
+e2e-long clusters="3" only="": failpoints build _released
+    QUORATE_RELEASED={{ released }} {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
 bench *args:

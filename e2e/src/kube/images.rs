@@ -29,6 +29,18 @@ pub(super) fn load(progress: &Progress, layout: &Layout) -> Result<Images> {
     })
 }
 
+/// Loads the images of the binaries in `directory`, which another commit has built.
+pub(super) fn load_from(progress: &Progress, layout: &Layout, directory: &Path) -> Result<Images> {
+    let one = |name| {
+        let repository = format!("quorate.local/{name}");
+        load_one(progress, layout, &directory.join(name), &repository)
+    };
+    Ok(Images {
+        server: one("quorate")?,
+        operator: one("quorate-operator")?,
+    })
+}
+
 fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> Result<String> {
     let content = fs::read(binary).with_context(|| format!("cannot read {}", binary.display()))?;
     let tag = cache::key(&Sha256::digest(&content));

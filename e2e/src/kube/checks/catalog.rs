@@ -111,6 +111,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long releases::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
+    Long releases::released_operator_is_upgraded "the released operator is upgraded without a restart of servers";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";
     Long api_errors::api_server_returns_errors "the API server returns errors";
